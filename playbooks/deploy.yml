@@ -1,6 +1,6 @@
 ---
 # Deploys everything that the inventory specifies in one run. Installs Proxmox VE on the hosts listed in pve_reinstall and on those that run
-# Debian, forms the cluster, and sets up Ceph, HA, monitoring, API tokens and the cluster-wide settings. Running it again resumes where the
+# Debian, forms the cluster, and sets up Ceph, ZFS, HA, monitoring, API tokens and the cluster-wide settings. Running it again resumes where the
 # last run stopped, and leaves completed parts unchanged.
 #   ansible-playbook -i hosts.ini sddc.pve.deploy [-e pve_reinstall=node1,node2,node3]
 - name: Install Proxmox VE on the hosts
@@ -16,6 +16,10 @@
 - name: Set up Ceph
   ansible.builtin.import_playbook: ceph.yml
   when: __pve_ceph_wanted and __pve_has_cluster
+
+- name: Set up ZFS
+  ansible.builtin.import_playbook: zfs.yml
+  when: __pve_zfs_wanted and __pve_has_cluster
 
 - name: Set up high availability
   ansible.builtin.import_playbook: ha.yml
@@ -48,6 +52,7 @@
     __pve_parts:
       - "cluster: {{ cluster_name if __pve_has_cluster else 'none yet' }}"
       - "Ceph: {{ 'as specified in pve_ceph_osds' if __pve_ceph_wanted else 'not requested (pve_ceph_osds)' }}"
+      - "ZFS: {{ 'as specified in the inventory' if __pve_zfs_wanted else 'not requested (pve_zfs_disks)' }}"
       - "high availability: {{ 'as specified in pve_ha_resources' if __pve_ha_wanted else 'not requested (pve_ha_resources)' }}"
       - >-
         monitoring: {{ groups.monitoring | join(', ') if groups.monitoring | default([]) else 'your own Prometheus' if
@@ -66,6 +71,6 @@
       sddc.pve.pve_site:
         step: show_summary
         summary:
-          imports: [provision, site, ceph, ha, monitoring, datacenter, access, check]
+          imports: [provision, site, ceph, zfs, ha, monitoring, datacenter, access, check]
           results_from: [__pve_script_recorded]
       run_once: true

@@ -20,4 +20,5 @@
         step: show_summary
         summary:
           modules: [sddc.pve.pve_ha]
+          state: "{{ __pve_ha_configured.data_loss | default('') }}"
       run_once: true

@@ -46,7 +46,7 @@
         step: show_summary
         summary:
           imports: [site]
-          modules: [sddc.pve.pve_cluster_join, sddc.pve.pve_ceph, sddc.pve.pve_start]
+          modules: [sddc.pve.pve_cluster_join, sddc.pve.pve_zfs, sddc.pve.pve_ceph, sddc.pve.pve_failover, sddc.pve.pve_start]
           changes: ["{{ __pve_reinstate_plan.msg if ansible_check_mode and __pve_reinstate_plan.joins else '' }}"]
           next_after_check: >-
             Run the same command without --check.{{ ' After the join, it renews the certificates and host keys of members that need it.'

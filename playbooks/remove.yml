@@ -22,7 +22,7 @@
       sddc.pve.pve_site:
         step: show_summary
         summary:
-          modules: [sddc.pve.pve_cluster_member]
+          modules: [sddc.pve.pve_failover, sddc.pve.pve_cluster_member]
           next: "{{ 'Remove ' ~ __pve_still_listed | join(', ') ~ ' from the inventory, or join again with sddc.pve.site.' if __pve_still_listed else '' }}"
       vars:
         __pve_still_listed: "{{ __pve_leave_plan.turns | map(attribute='name') | select('in', __pve_inventory.host_of) | list }}"

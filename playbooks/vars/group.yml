@@ -32,6 +32,7 @@ __pve_is_still_debian: >-
 # For deploy.yml: whether any host requests each optional part, and whether a cluster exists for those parts. Check mode does not form a
 # cluster.
 __pve_ceph_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ceph_osds') | length > 0 }}"
+__pve_zfs_wanted: "{{ groups.all | sddc.pve.collect(hostvars, ['pve_zfs_disks', 'pve_zfs_pool']) | length > 0 }}"
 __pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ha_resources') | length > 0 }}"
 __pve_metrics_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_monitoring_from') | length > 0 }}"
 __pve_access_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_access_logins') | length > 0 }}"

@@ -101,6 +101,10 @@ Cluster health:
   views-agree: true
   api-reachable: true
   migration-login: true
+  zfs-pools: true
+  zfs-errors: true
+  zfs-resilver: true
+  zfs-space: true
   storages-usable: true
   ceph-monitors: true
   ceph-osds: true
@@ -174,6 +178,7 @@ Taking a node out of service:
   quorum-forecast: true
   maintenance-forecast: true
   ceph-forecast: true
+  zfs-forecast: true
   tasks-running: true
   ha-disarmed: false
   guest-stays: false
@@ -242,6 +247,7 @@ HA requirements:
   ha-guests: true
   ha-memory: true
   ha-mail: true
+  ha-replication: false
 Datacenter settings:
   migration-network: true
   mail-server: true

@@ -132,6 +132,10 @@ per_host:
   - pve_validate_stable_for
   - pve_validate_timeout
   - pve_votes
+  - pve_zfs_ashift
+  - pve_zfs_disks
+  - pve_zfs_raid
+  - pve_zfs_timeout
 
 # Settings of the whole cluster that the roles take from the first host. Inventories written for 1.2.0 may leave them unset on other hosts,
 # which causes only a warning. Do not add new variables.

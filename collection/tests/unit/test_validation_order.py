@@ -26,6 +26,7 @@ FIRST_WRITES = {
     "readdress": "Disarm HA",
     "rename": "Rename the members",
     "update": "Take the node out of service",
+    "zfs": "Set up the pool and the storage",
 }
 REPAIRS = {"recover", "start"}
 # The role cluster refuses through its plan and the preflight checks.
@@ -77,7 +78,7 @@ def test_optional_change_is_refused_before_its_first_write(role):
     assert any(f"'{role}'" not in str(task[VALIDATE]["skip"]) for task in before)
 
 
-@pytest.mark.parametrize("role", ["ceph", "ha", "leave", "qdevice", "readdress", "rename", *sorted(REPAIRS)])
+@pytest.mark.parametrize("role", ["ceph", "ha", "leave", "qdevice", "readdress", "rename", "zfs", *sorted(REPAIRS)])
 def test_failure_after_a_change_says_that_the_change_was_made(role):
     after = validations(tasks_of(role)) if role in REPAIRS else split_at_first_write(role)[1]
     assert after

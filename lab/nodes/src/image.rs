@@ -58,6 +58,8 @@ pub enum Kind {
     Ceph,
     /// A node with the Ceph packages and its own kernel.
     VirtualMachine,
+    /// A node with its own kernel and OpenZFS.
+    ZfsVirtualMachine,
     /// A plain Debian server, with a repository that stands in for the Proxmox one.
     Debian,
     /// A plain Debian server with its own kernel.
@@ -66,8 +68,14 @@ pub enum Kind {
 
 impl Kind {
     /// All image variants.
-    pub const ALL: [Kind; 5] =
-        [Kind::Plain, Kind::Ceph, Kind::VirtualMachine, Kind::Debian, Kind::DebianVirtualMachine];
+    pub const ALL: [Kind; 6] = [
+        Kind::Plain,
+        Kind::Ceph,
+        Kind::VirtualMachine,
+        Kind::ZfsVirtualMachine,
+        Kind::Debian,
+        Kind::DebianVirtualMachine,
+    ];
 
     /// Returns the files that list the Debian packages of this variant.
     fn package_lists(self) -> &'static [&'static str] {
@@ -75,6 +83,7 @@ impl Kind {
             Kind::Plain => &["packages.txt"],
             Kind::Ceph => &["packages.txt", "ceph-packages.txt"],
             Kind::VirtualMachine => &["packages.txt", "ceph-packages.txt", "machine-packages.txt"],
+            Kind::ZfsVirtualMachine => &["packages.txt", "machine-packages.txt", "zfs-packages.txt"],
             Kind::Debian => &["debian-packages.txt"],
             Kind::DebianVirtualMachine => &["debian-packages.txt", "machine-packages.txt"],
         }
@@ -86,6 +95,7 @@ impl Kind {
             Kind::Plain => "node",
             Kind::Ceph => "ceph-node",
             Kind::VirtualMachine => "machine",
+            Kind::ZfsVirtualMachine => "zfs-machine",
             Kind::Debian => "debian",
             Kind::DebianVirtualMachine => "debian-machine",
         }
@@ -160,6 +170,7 @@ fn packages(recipe: &Recipe<'_>, kind: Kind) -> Vec<String> {
             listed_packages(Kind::Plain).join(" ")
         ));
     }
+    arguments.extend((kind == Kind::ZfsVirtualMachine).then(|| "--components=main,contrib".to_owned()));
     arguments
 }
 

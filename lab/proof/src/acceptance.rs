@@ -31,6 +31,7 @@ mod deploy;
 mod disaster_recovery;
 mod documented;
 mod examples;
+mod failover;
 mod firewall;
 mod guests;
 mod ha;
@@ -75,6 +76,7 @@ mod user_lab;
 mod vm_boot;
 mod votes;
 mod with_guests;
+mod zfs;
 
 use std::time::Instant;
 
@@ -377,6 +379,8 @@ const LISTS: &[&[Scenario]] = &[
     ceph_removal::SCENARIOS,
     ceph_filesystem::SCENARIOS,
     ceph_volumes::SCENARIOS,
+    zfs::SCENARIOS,
+    failover::SCENARIOS,
     ceph_upgrade::SCENARIOS,
     major_upgrade::SCENARIOS,
     ha::SCENARIOS,

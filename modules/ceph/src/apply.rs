@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use formats::apt_sources;
-use formats::ceph::{DesiredOsd, DesiredPool, Disk, Status};
+use formats::ceph::{DesiredOsd, DesiredPool, Status};
+use formats::disk::Disk;
 use formats::storages::LocalCeph;
 use host::{Cmd, Node, Progress, SecretString};
 use operation::Run;

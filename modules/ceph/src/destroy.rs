@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::ceph::Disk;
+use formats::disk::Disk;
 use formats::guest_config;
 use formats::guest_file::GuestFile;
 use formats::storages::{LocalCeph, monitor_address};

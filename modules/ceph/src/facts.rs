@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::ceph::{CephFacts, Disk, GlobalConf, Status, default_pool_size, parse_conf};
+use formats::ceph::{CephFacts, GlobalConf, Status, default_pool_size, parse_conf};
+use formats::disk::Disk;
 use formats::inventory::node_name;
 use host::Node;
 use serde_json::{Value, json};

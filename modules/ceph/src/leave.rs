@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use formats::ceph::Disk;
+use formats::disk::Disk;
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use operation::Run;

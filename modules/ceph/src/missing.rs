@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::ceph::{DesiredOsd, DesiredPool, Disk, Status, default_pool_size};
+use formats::ceph::{DesiredOsd, DesiredPool, Status, default_pool_size};
+use formats::disk::Disk;
 use formats::network::Network;
 use formats::storages::LocalCeph;
 use host::Node;

@@ -9,18 +9,15 @@ use formats::check::Check;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
-use formats::guest_config::GuestConfig;
-use formats::ha_config::{RuleIndex, Section};
 use formats::network::Network;
+use formats::replication::Job;
 use formats::{ceph, timeouts, votequorum};
 use host::Node;
-use tools::guests::{self, Kind};
 use tools::mail::{self, MailState};
 use tools::services;
 
 use super::eligibility::{HostedGuest, NodeCapabilities};
-use super::rules::{self, Cluster};
-use super::{Config, RULES_FILE};
+use super::{Config, RULES_FILE, recoverable, rules};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 type MembersCheckFn = fn(&[&str]) -> anyhow::Result<Finding>;
@@ -71,7 +68,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
         "ha-guests",
         "Every node on which an HA resource may start has the guest's disks or a recent replica, its images, \
          devices, bridges, snippets and hook script, and a suitable CPU.",
-        "Move disks to shared storage or replicate them to each node, eject images and use device mappings, or restrict the guest with a \
+        "Move disks to shared storage or replicate them with `pve_ha_replicate`, eject images and use device mappings, or restrict the guest with a \
          strict rule.",
         guests,
     ),
@@ -99,6 +96,16 @@ pub const CLUSTER_CHECKS: &[Check<MembersCheckFn>] = &[Check::error(
     nodes,
 )];
 
+/// The check of the replication jobs that would be added.
+pub const REPLICATION_CHECK: Check = Check::mandatory(
+    "ha-replication",
+    "With O(replicate), the schedule is valid, each new replica fits into 95% of its pool, and no new job would overwrite data \
+     that exists only on its target.",
+    "Free up space, or keep the guest off that node with a strict rule. Rename or delete an old disk on the target once you \
+     know that you do not need it.",
+    (),
+);
+
 /// Timeout for the mail program, which normally accepts a message immediately.
 const MAIL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The units required for fencing and for recovering guests on other nodes.
@@ -116,6 +123,8 @@ pub struct Subject<'a> {
     pub config: &'a Config,
     /// The capacity of each node that has reported it.
     pub capacities: BTreeMap<String, NodeCapacity>,
+    /// The replication jobs that are about to be added.
+    pub planned_jobs: &'a [Job],
     /// Timeout for each command.
     pub timeout: Duration,
 }
@@ -132,7 +141,7 @@ fn nodes(unchecked: &[&str]) -> anyhow::Result<Finding> {
 
 fn rules(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     Finding::failed_if_any(
-        &rules::problems(subject.config, &nodes_and_guests(subject)?),
+        &rules::problems(subject.config, &recoverable::cluster(subject.node, subject.cluster)?),
         "correct pve_ha_resources and pve_ha_rules. To remove entries that were created elsewhere, use \"ha-manager \
          remove vm:100\" or \"ha-manager rules remove NAME\"",
     )
@@ -234,55 +243,11 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     )
 }
 
-fn nodes_and_guests(subject: &Subject<'_>) -> anyhow::Result<Cluster> {
-    let mut guests = BTreeMap::new();
-    for (node, node_guests) in observe::all_guests(subject.node)? {
-        guests.extend(
-            node_guests.iter().map(|guest| (Kind::from_vmlist(&guest.kind).sid(guest.vmid), node.clone())),
-        );
-    }
-    Ok(Cluster { nodes: subject.cluster.nodes.iter().map(|node| node.name.clone()).collect(), guests })
-}
-
-/// A resource that HA recovers on another node if its own node fails.
-struct RecoverableResource<'a> {
-    resource: &'a Section,
-    vmid: u32,
-    kind: Kind,
-    current_node: String,
-    config: GuestConfig,
-    /// The other nodes on which the rules allow the resource to run.
-    targets: Vec<String>,
-}
-
-fn recoverable_resources<'a>(subject: &'a Subject<'_>) -> anyhow::Result<Vec<RecoverableResource<'a>>> {
-    let cluster = nodes_and_guests(subject)?;
-    let placement = subject.config.placement();
-    let (rules, mut resources) = (RuleIndex::new(&placement), Vec::new());
-    for resource in subject.config.resources.iter().filter(|resource| resource.is_recoverable()) {
-        let sid = resource.sid();
-        // A guest that does not exist is reported by the `ha-rules` check.
-        let Some(current_node) = cluster.guests.get(&sid) else { continue };
-        let kind = if resource.kind == "ct" { Kind::Lxc } else { Kind::Qemu };
-        let vmid = resource.id.parse()?;
-        let config = guests::config(subject.node, current_node, kind, vmid)?;
-        let targets = cluster.nodes.iter().filter(|node| *node != current_node && rules.may_run(&sid, node));
-        resources.push(RecoverableResource {
-            resource,
-            vmid,
-            kind,
-            current_node: current_node.clone(),
-            config,
-            targets: targets.cloned().collect(),
-        });
-    }
-    Ok(resources)
-}
-
 fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let capabilities = NodeCapabilities::read(subject.node, subject.capacities.clone())?;
+    let mut capabilities = NodeCapabilities::read(subject.node, subject.capacities.clone())?;
+    capabilities.jobs.extend_from_slice(subject.planned_jobs);
     let (mut problems, mut unknown_options) = (Vec::new(), Vec::new());
-    let candidates = recoverable_resources(subject)?;
+    let candidates = recoverable::resources(subject.node, subject.cluster, subject.config)?;
     for candidate in &candidates {
         let guest = HostedGuest {
             vmid: candidate.vmid,
@@ -318,7 +283,7 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let hint = format!(
         "move disks and images to shared storage, eject images, provide the devices, bridges and snippets on each \
-         node, add or repair replication jobs, or keep the guest off these nodes with a strict rule ({RULES_FILE})"
+         node, add replication jobs (pve_ha_replicate=true) or repair them, or keep the guest off these nodes with a strict rule ({RULES_FILE})"
     );
     Finding::failed(problems.join("; "), hint)
 }
@@ -332,7 +297,7 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if memory.is_empty() {
         return Finding::skipped("the available memory of the nodes is unknown");
     }
-    let mut candidates = recoverable_resources(subject)?;
+    let mut candidates = recoverable::resources(subject.node, subject.cluster, subject.config)?;
     candidates.retain(|candidate| candidate.resource.state() == "started");
     // Place the largest guests first, because they fit on the fewest nodes.
     candidates.sort_by_key(|candidate| std::cmp::Reverse(candidate.config.memory));
@@ -441,8 +406,15 @@ mod tests {
         };
         let capacities = [("pve1", 9999), ("pve2", 3000), ("pve3", 1000)].map(capacity).into();
         let cluster = facts.cluster.as_ref().unwrap();
-        let subject =
-            Subject { node: &node, facts: &facts, cluster, config: &config, capacities, timeout: TIMEOUT };
+        let subject = Subject {
+            node: &node,
+            facts: &facts,
+            cluster,
+            config: &config,
+            capacities,
+            planned_jobs: &[],
+            timeout: TIMEOUT,
+        };
         Selection::default().run(CHECKS, &subject)
     }
 

@@ -8,8 +8,11 @@ mod apply;
 pub mod checks;
 pub mod disarm;
 pub mod eligibility;
+mod first_copy;
 pub mod modules;
 mod plan;
+mod recoverable;
+mod replication;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -173,7 +173,7 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["ha", "check", "report", "monitoring"],
             title: "HA requirements",
-            text: "To ignore a check, add its ID to `pve_ignore_checks`. Only `ha` runs `ha-nodes`."
+            text: "To ignore a check, add its ID to `pve_ignore_checks`. Only `ha` runs `ha-nodes` and `ha-replication`."
                 .into(),
             checks: ha_checks(),
         },
@@ -204,7 +204,8 @@ pub fn checklist_ids() -> Vec<String> {
 }
 
 fn ha_checks() -> Vec<Check> {
-    [describe(ha::checks::CLUSTER_CHECKS), describe(ha::checks::CHECKS)].concat()
+    [describe(ha::checks::CLUSTER_CHECKS), describe(ha::checks::CHECKS), vec![ha::checks::REPLICATION_CHECK]]
+        .concat()
 }
 
 /// Returns the checks of `pve_cluster_validate`, except those that it shares with `pve_ha`.

@@ -14,6 +14,7 @@ pub fn modules() -> Vec<&'static dyn AnyModule<host::Node>> {
         preparation::modules::ON_NODES,
         health::modules::ON_NODES,
         ceph::modules::ON_NODES,
+        zfs::modules::ON_NODES,
         ha::modules::ON_NODES,
         servicing::modules::ON_NODES,
         backup::modules::ON_NODES,

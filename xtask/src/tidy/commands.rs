@@ -15,7 +15,7 @@ const SCENARIOS: &str = "lab/proof/src/acceptance";
 /// quoted together with a path.
 const PROGRAMS: &str = "apt apt-cache apt-get apt-mark ceph ceph-volume chmod chown chronyc dmesg ha-manager hostnamectl ip \
     mkpasswd mv nft pct proxmox-auto-install-assistant proxmox-boot-tool puttygen pve-firewall pveceph pvecm pvenode pvesh pvesm \
-    pvesr pvesubscription pveum qm rm systemctl timedatectl touch corosync-cmapctl";
+    pvesr pvesubscription pveum qm rm systemctl timedatectl touch corosync-cmapctl zpool";
 /// Words that end an unquoted command.
 const TERMINATORS: &str =
     "and by copies first for here in no of on or then there to where which with without";

@@ -27,6 +27,19 @@ argument_specs:
         type: str
         choices: [freeze, failover, conditional, migrate]
         description: What happens to a node's resources when it is shut down or rebooted. By default the cluster's current policy is kept.
+      pve_ha_replicate:
+        type: bool
+        default: false
+        description: >-
+          Whether each HA guest on local ZFS gets a replication job to every node on which HA may start it. The first copy finishes before HA
+          takes over the guest. Existing jobs are kept as they are.
+      pve_ha_replication_schedule:
+        type: str
+        default: "*/15"
+        description: The schedule of new replication jobs, as a calendar event. V(*/5) means every five minutes.
+      pve_ha_replication_rate:
+        type: int
+        description: The rate limit of new replication jobs, in megabytes per second. By default there is none.
       pve_ha_ignore:
         type: list
         elements: str
@@ -36,5 +49,5 @@ argument_specs:
       pve_ha_timeout:
         type: int
         default: 300
-        description: Timeout in seconds for applying all changes.
+        description: Timeout in seconds for applying all changes, and the longest time for which a first copy may make no progress.
       pve_audit: {declared_in: cluster}

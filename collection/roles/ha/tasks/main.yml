@@ -25,6 +25,9 @@
     resources: "{{ pve_ha_resources }}"
     rules: "{{ pve_ha_rules }}"
     shutdown_policy: "{{ pve_ha_shutdown_policy | default(omit) }}"
+    replicate: "{{ pve_ha_replicate }}"
+    replication_schedule: "{{ pve_ha_replication_schedule }}"
+    replication_rate: "{{ pve_ha_replication_rate | default(omit) }}"
     nodes: "{{ __pve_nodes_with_capacity }}"
     ignore: "{{ __pve_ha_ignored }}"
     audit: "{{ pve_audit }}"
@@ -58,10 +61,11 @@
       the inventory.\n{{ 'HA would work on this cluster' if not __pve_ha_refusals
       else (['HA would not work yet:'] + __pve_ha_refusals) | join('\n') }}"
   run_once: true
-  when: pve_ha_resources | length == 0
+  when: pve_ha_resources | length == 0 and __pve_ha_check.did | length == 0
 
 - name: Configure HA
   sddc.pve.pve_ha: *desired
+  register: __pve_ha_configured
   run_once: true
   any_errors_fatal: true
 

@@ -54,7 +54,7 @@ __pve_nodes_with_keys: >-
 __pve_nodes_with_capacity: >-
   {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_capacity.info', into=__pve_node_of,
   only=['node', 'version', 'memory_available', 'huge_pages', 'storages', 'stale_replicas', 'interfaces', 'hook_scripts', 'processor',
-  'cpus', 'id_ranges'])).values() | list }}
+  'cpus', 'id_ranges', 'zfs_problems'])).values() | list }}
 
 # Whether the output format is YAML. To be readable, multiple lines must be printed as one string in YAML and as a list in JSON.
 __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type='callback', plugin_name='default') == 'yaml' }}"

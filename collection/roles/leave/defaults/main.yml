@@ -2,6 +2,7 @@
 pve_leave_nodes: []
 pve_leave_reachable: false
 pve_leave_guests: []
+pve_failover_guests: []
 pve_leave_ignore: []
 pve_leave_timeout: 180
 pve_ha_disarm: false

@@ -26,6 +26,13 @@ argument_specs:
         description: >-
           IDs of the guests that are allowed to be on the nodes. The guests stay on their nodes. Their configuration is removed from the
           cluster, and a copy of it is kept.
+      pve_failover_guests:
+        type: list
+        elements: str
+        default: []
+        description: >-
+          IDs of replicated guests without HA whose node or disks were lost, as a list or separated by commas. Each is started on the node with
+          its newest replica, and loses what it wrote after that replica.
       pve_leave_ignore:
         type: list
         elements: str

@@ -48,12 +48,32 @@
   run_once: true
   any_errors_fatal: true
 
+- name: Find the newest replicas of the lost nodes' guests
+  sddc.pve.pve_failover: &failover
+    nodes: "{{ __pve_leave_unreachable }}"
+    guests: "{{ pve_failover_guests }}"
+    during: remove
+    audit: "{{ pve_audit }}"
+  check_mode: true
+  changed_when: ansible_check_mode and __pve_leave_replicas.changed
+  delegate_to: "{{ __pve_leave_member_host }}"
+  register: __pve_leave_replicas
+  when: __pve_leave_unreachable | length > 0
+  run_once: true
+  any_errors_fatal: true
+
+- name: Show the replicas of the guests without HA
+  ansible.builtin.debug:
+    msg: "{{ __pve_leave_replicas.replicas + ([] if __pve_leave_failovers else [__pve_leave_failover_hint]) }}"
+  when: __pve_leave_replicas.replicas | default([]) | length > 0
+  run_once: true
+
 - name: Check whether the nodes can be removed
   sddc.pve.pve_cluster_member:
     cluster_name: "{{ cluster_name }}"
     state: absent
     nodes: "{{ __pve_leave_plan.turns | map(attribute='node') }}"
-    guests: "{{ pve_leave_guests }}"
+    guests: "{{ [pve_leave_guests] | flatten | join(',') | split(',') | select | list + __pve_leave_failovers }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
     foreseen: "{{ __pve_leave_plan.foreseen }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"
@@ -113,6 +133,13 @@
   block:
     - name: Lock the members
       ansible.builtin.import_tasks: lock.yml
+
+    - name: Start the requested guests from their replicas
+      sddc.pve.pve_failover: *failover
+      delegate_to: "{{ __pve_leave_member_host }}"
+      when: __pve_leave_failovers | length > 0 and not ansible_check_mode
+      run_once: true
+      any_errors_fatal: true
 
     - name: Remove the nodes
       ansible.builtin.import_tasks: remove.yml

@@ -24,7 +24,14 @@ __pve_leave_unknown: >-
 __pve_separation: "{{ hostvars[__pve_removal.host].__pve_left | default({}) if __pve_removal.host else {} }}"
 # In check mode the node is still a member or the quorum device is still configured, so a member would refuse to remove the node from
 # corosync.conf.
-__pve_leave_is_simulated: "{{ ansible_check_mode and (__pve_separation.changed | default(false) or __pve_leave_plan.device is string) }}"
+__pve_leave_is_simulated: >-
+  {{ ansible_check_mode and (__pve_separation.changed | default(false) or __pve_leave_plan.device is string or __pve_leave_failovers | length > 0) }}
 
 # The results from the members that still accept a removed node's key.
 __pve_leave_exposed: "{{ __pve_leave_keys.results | selectattr('key_files', 'defined') | selectattr('key_files') | list }}"
+
+__pve_leave_unreachable: "{{ __pve_leave_plan.turns | rejectattr('host') | map(attribute='name') | list }}"
+# The guests to start from their replicas. The guests of a node that is reachable are migrated by the user instead.
+__pve_leave_failovers: >-
+  {{ [pve_failover_guests] | flatten | join(',') | split(',') | map('trim') | select | list if __pve_leave_unreachable else [] }}
+__pve_leave_failover_hint: To start guests from their newest replicas, list their IDs in pve_failover_guests. Newer data is lost.

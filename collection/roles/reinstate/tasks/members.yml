@@ -35,6 +35,10 @@
     tasks_from: host
   when: __pve_reinstate_plan.has_device
 
+- name: Check the replicas of the nodes' guests
+  ansible.builtin.include_tasks: replicas.yml
+  when: __pve_reinstate_plan.pools.values() | flatten | length > 0 and not __pve_reinstate_plan.is_restored
+
 - name: Prevent the guests from starting
   sddc.pve.pve_reinstate:
     cluster_name: "{{ cluster_name }}"
@@ -57,6 +61,16 @@
   ansible.builtin.include_role:
     name: sddc.pve.node_prepare
   when: __pve_reinstate_plan.joins | length > 0
+
+- name: Import the ZFS pools
+  sddc.pve.pve_zfs:
+    pool: "{{ item }}"
+    state: imported
+    # The node can join without its pool, and its guests then stay stopped.
+    fail_on_refuse: false
+    audit: "{{ pve_audit }}"
+  loop: "{{ __pve_reinstate_plan.pools[__pve_name] | default([]) }}"
+  any_errors_fatal: true
 
 - name: Join the nodes
   ansible.builtin.include_tasks: join.yml

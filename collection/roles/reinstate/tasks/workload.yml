@@ -10,6 +10,16 @@
   when: __pve_name in __pve_reinstate_plan.ceph
   any_errors_fatal: true
 
+- name: Start the requested guests from their replicas
+  sddc.pve.pve_failover:
+    nodes: "{{ __pve_reinstate_names }}"
+    guests: "{{ pve_failover_guests }}"
+    audit: "{{ pve_audit }}"
+  delegate_to: "{{ __pve_best_member }}"
+  when: [pve_failover_guests] | flatten | length > 0 and not __pve_reinstate_plan.is_restored
+  run_once: true
+  any_errors_fatal: true
+
 - name: Start the guests whose disks are available
   sddc.pve.pve_start:
     cluster_name: "{{ cluster_name }}"
@@ -21,3 +31,10 @@
   ansible.builtin.debug:
     msg: "{{ __pve_started.msg | default('guests in a restored cluster stay stopped until you run sddc.pve.start') }}"
   when: __pve_guest_hold.root_keys is defined
+
+- name: Resume the replication to the nodes
+  sddc.pve.pve_reinstate:
+    cluster_name: "{{ cluster_name }}"
+    step: replicate
+    names: "{{ __pve_reinstate_plan.joins | list }}"
+  when: __pve_reinstate_plan.joins | length > 0 and __pve_reinstate_plan.pools.values() | flatten | length > 0

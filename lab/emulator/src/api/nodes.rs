@@ -26,6 +26,7 @@ pub fn call(request: &Request<'_>, method: &str, node: &str, rest: &[&str]) -> A
         ("GET", ["time"]) => require_audit().and_then(|()| settings::time(host)),
         (_, ["network", rest @ ..]) => network::call(request, node, rest),
         ("GET", ["services"]) => require_audit().and_then(|()| settings::services(host)),
+        ("POST", ["disks", "zfs"]) => super::zfs::create(request),
         (_, ["ceph" | "disks", _, ..]) => ceph::call(request, rest),
         _ => Err(super::not_modelled(request)),
     }

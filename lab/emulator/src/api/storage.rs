@@ -1,4 +1,4 @@
-//! `/storage`: directory storages, and pools and file systems of the cluster's own Ceph. The emulator never mounts
+//! `/storage`: directory and ZFS storages, and pools and file systems of the cluster's own Ceph. The emulator never mounts
 //! them.
 
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::ceph::{self, Storage};
 use crate::host::Host;
 use crate::modelled;
 
-const SCHEMA: [Param; 13] = [
+const SCHEMA: [Param; 14] = [
     required("storage", Kind::Format(name_error)),
     optional("type", Kind::Text),
     optional("path", Kind::Format(path_error)),
@@ -21,11 +21,12 @@ const SCHEMA: [Param; 13] = [
     optional("prune-backups", Kind::Text),
     optional("is_mountpoint", Kind::Text),
     optional("pool", Kind::Text),
+    optional("sparse", Kind::Boolean),
     optional("krbd", Kind::Boolean),
     optional("fs-name", Kind::Text),
     optional("delete", Kind::Text),
 ];
-const FLAGS: [&str; 3] = ["disable", "shared", "krbd"];
+const FLAGS: [&str; 4] = ["disable", "shared", "krbd", "sparse"];
 /// Each content type with its subdirectory in a directory storage.
 const CONTENT_DIRECTORIES: [(&str, &str); 8] = [
     ("backup", "dump"),
@@ -86,15 +87,16 @@ fn add(host: &Host, id: &str, mut settings: Params) -> Result<String, ApiError> 
         .remove("type")
         .ok_or_else(|| ApiError::parameter("type", "property is missing and it is not optional"))?;
     let (default_content, unsupported): (_, &[&str]) = match kind.as_str() {
-        "dir" => ("images,rootdir", &["pool", "krbd", "fs-name"]),
+        "dir" => ("images,rootdir", &["pool", "krbd", "fs-name", "sparse"]),
+        "zfspool" => ("images,rootdir", &["path", "shared", "krbd", "fs-name", "is_mountpoint"]),
         _ if !host.exists("/etc/pve/ceph.conf") => {
             return Err(modelled::not_modelled_error(
                 host,
                 &format!("POST /storage with type={kind} on a cluster without its own Ceph"),
             ));
         }
-        "rbd" => ("images", &["path", "shared", "fs-name", "is_mountpoint"]),
-        _ => ("backup", &["pool", "krbd", "shared", "is_mountpoint"]),
+        "rbd" => ("images", &["path", "shared", "fs-name", "is_mountpoint", "sparse"]),
+        _ => ("backup", &["pool", "krbd", "shared", "is_mountpoint", "sparse"]),
     };
     if let Some(key) = unsupported.iter().find(|key| settings.contains_key(**key)) {
         return Err(ApiError::die(format!("unexpected property '{key}'\n")));

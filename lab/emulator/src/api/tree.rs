@@ -11,7 +11,7 @@ use super::worker::{self, TaskRequest};
 use super::{
     ApiResult, Params, Reply, Request, access, acl, backups, cluster, cluster_config, create, groups,
     high_availability, join, membership, nodes, notifications, passwords, pools, qemu, resources, roles,
-    settings, storage, users,
+    settings, storage, users, zfs,
 };
 
 /// An entry in the listing of a path: its name, whether it is a directory, and whether it supports `create`.
@@ -44,6 +44,7 @@ pub fn call(request: &Request<'_>) -> ApiResult {
         }
         (_, ["cluster", "ha", rest @ ..]) if !rest.is_empty() => high_availability::call(request, rest),
         (_, ["cluster", "notifications", rest @ ..]) => notifications::call(request, rest),
+        ("DELETE", ["cluster", "replication", id]) => zfs::delete_replication_job(request, id),
         ("POST", ["cluster", "backup"]) => backups::change(request, None),
         ("PUT" | "DELETE", ["cluster", "backup", id]) => backups::change(request, Some(id)),
         ("GET", ["nodes", _, "storage", id, "content"]) => match request.params.contains_key("content") {

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ApiError, Caller, Params, create, join, lock, network, qemu};
+use super::{ApiError, Caller, Params, create, join, lock, network, qemu, zfs};
 use crate::ceph;
 use crate::host::Host;
 use crate::tasks::Task;
@@ -74,6 +74,7 @@ fn run(
     let result = match task_request.kind.as_str() {
         kind if kind.starts_with("ceph") => ceph::run(host, &task, kind, &task_request.params),
         kind if kind.starts_with("qm") => qemu::run(host, &task, kind, &task_request.params),
+        "zfscreate" => zfs::run_create(host, &task_request.params),
         "srvreload" => network::reload(host, &task),
         kind => lock::with_local_lock(host, || {
             let outcome = match kind {

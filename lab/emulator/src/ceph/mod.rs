@@ -3,7 +3,7 @@
 
 mod conf;
 mod daemon;
-mod disks;
+pub mod disks;
 pub mod filesystem;
 pub mod init;
 pub mod mgr;

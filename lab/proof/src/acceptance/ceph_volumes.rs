@@ -10,6 +10,7 @@ use super::ceph::disk;
 use super::context::{ScenarioContext, ensure_eq};
 use super::recommended_commands::typed_by;
 use crate::lab::{Machine, Node};
+use lab_nodes::image::Kind;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-volumes",
@@ -34,7 +35,7 @@ fn osd_volumes(machine: &Machine) -> Result<Vec<String>> {
 
 fn volumes(ctx: &ScenarioContext<'_>) -> Result<()> {
     let node = Node::first(1)[0];
-    let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), 4)?;
+    let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), Kind::VirtualMachine, 4)?;
     let inventory = machine.inventory()?;
     let play = |playbook: &str, label: &str, variables: &Value| {
         let play = ctx.play(playbook, label).inventory(inventory.clone());

@@ -140,6 +140,8 @@ const CHANGES: &[DocumentedCommand] = &[
 const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.ceph --check", "ceph"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph", "ceph"),
+    ("ansible-playbook -i hosts.ini sddc.pve.zfs --check", "zfs"),
+    ("ansible-playbook -i hosts.ini sddc.pve.zfs", "zfs"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3", "ceph-faults"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=osd.3", "ceph-leaves"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=node4", "ceph-leaves"),
@@ -420,9 +422,11 @@ fn first_steps(ctx: &ScenarioContext<'_>) -> Result<()> {
     reader.generate_inventory()?;
     reader.run_commands(FORMING)?;
     independent_check::await_healthy(&ctx.lab, &reader.nodes, 1)?;
-    // All other documented inventories must describe the same cluster.
+    // All other documented inventories of three nodes must describe the same cluster.
     for page in pages(ctx.project.root())? {
-        for documented in inventories(&page).iter().filter(|text| !text.contains("pve_install_")) {
+        for documented in
+            inventories(&page).iter().filter(|text| text.contains("node3") && !text.contains("pve_install_"))
+        {
             reader.write_file("hosts.ini", &reader.adapt(documented)?)?;
             let output = reader.user.run("ansible-playbook -i hosts.ini sddc.pve.site --check")?;
             ensure!(!output.contains("\nchanged: ["), "{documented} describes a different cluster: {output}");

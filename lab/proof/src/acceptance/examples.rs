@@ -19,7 +19,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "examples",
         description: "the examples of the modules that form and change a cluster run as written",
-        run: |ctx| run(ctx, &[FORMATION, JOINS, DAILY]),
+        run: |ctx| run(ctx, &[FORMATION, JOINS, DAILY, FAILOVER]),
     },
     Scenario {
         name: "examples-hosts",
@@ -35,7 +35,7 @@ struct Stage {
     modules: &'static [(&'static str, &'static str)],
 }
 
-const STAGES: [Stage; 7] = [FORMATION, JOINS, DAILY, CEPH, DEBIAN, PROVISION, LAB];
+const STAGES: [Stage; 8] = [FORMATION, JOINS, DAILY, FAILOVER, CEPH, DEBIAN, PROVISION, LAB];
 
 const FORMATION: Stage = Stage {
     prepare: |examples| examples.ctx.fresh(4).map(drop),
@@ -93,6 +93,17 @@ const DAILY: Stage = Stage {
     ],
 };
 
+/// The modules whose examples need a virtual machine, and run in the scenario `zfs`.
+const ON_VIRTUAL_MACHINE: [&str; 1] = ["pve_zfs"];
+
+const FAILOVER: Stage = Stage {
+    prepare: |examples| {
+        let (ctx, nodes) = (examples.ctx, examples.form(examples.ctx)?);
+        super::failover::lose_replicated_guest(ctx, &nodes)
+    },
+    modules: &[("pve_failover", "pct status 101 | grep -q running")],
+};
+
 const CEPH: Stage = Stage {
     prepare: |examples| {
         examples.ctx.lab.down(false)?;
@@ -135,7 +146,10 @@ fn run(ctx: &ScenarioContext<'_>, stages: &[Stage]) -> Result<()> {
     let examples = Examples { ctx, by_module: public_examples(ctx)? };
     for module in examples.by_module.keys() {
         let is_staged = STAGES.iter().flat_map(|stage| stage.modules).any(|(name, _)| name == module);
-        ensure!(is_staged, "the examples of {module} are not in any stage");
+        ensure!(
+            is_staged || ON_VIRTUAL_MACHINE.contains(&module.as_str()),
+            "the examples of {module} are not in any stage"
+        );
     }
     for stage in stages {
         (stage.prepare)(&examples).with_context(|| format!("cannot prepare for {}", stage.modules[0].0))?;
@@ -148,7 +162,7 @@ fn run(ctx: &ScenarioContext<'_>, stages: &[Stage]) -> Result<()> {
 }
 
 /// Returns the examples of each public module.
-fn public_examples(ctx: &ScenarioContext<'_>) -> Result<BTreeMap<String, String>> {
+pub(super) fn public_examples(ctx: &ScenarioContext<'_>) -> Result<BTreeMap<String, String>> {
     let doc = |args: &[&str]| -> Result<BTreeMap<String, Value>> {
         let command = venv::program(ctx.project, "ansible-doc").args(["--json"]).args(args);
         let output = command.env("ANSIBLE_COLLECTIONS_PATH", ctx.project.collections()).read()?;

@@ -67,6 +67,7 @@ const THREE_NODES: &[Stage] = &[
 const TWO_NODES: &[Stage] = &[
     ("deploy", pair::deploy),
     ("ceph", pair::ceph),
+    ("zfs", pair::zfs),
     ("upgrade", pair::upgrade),
     ("update", pair::update),
     ("monitoring", pair::monitoring),

@@ -1,5 +1,5 @@
 //! A node with its own kernel: a virtual machine built from the node image. Containers share the host's kernel, which
-//! may lack device-mapper. The VM is fully emulated, so it works on any host, but it needs minutes where a container
+//! may lack device-mapper and ZFS. The VM is fully emulated, so it works on any host, but it needs minutes where a container
 //! needs seconds.
 
 use std::fs::{self, File};
@@ -44,11 +44,11 @@ pub struct Machine {
 
 impl Machine {
     /// Boots the lab's first node as a virtual machine with `disks` extra disks. Its files are stored in `dir`.
-    pub fn boot(project: &Project, dir: PathBuf, disks: u8) -> Result<Machine> {
+    pub fn boot(project: &Project, dir: PathBuf, kind: Kind, disks: u8) -> Result<Machine> {
         tool::require("qemu-system-x86_64", "qemu-system-x86")?;
         fs::create_dir_all(&dir)?;
         let (access, node) = (Access::prepare(&project.lab())?, Node::first(1)[0]);
-        make_system(project, &access, node, &dir)?;
+        make_system(project, kind, &access, node, &dir)?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         log_progress(&format!("starting {node} as a virtual machine"));
         let process = command(&dir, node, disks, port)?.spawn().context("cannot start qemu-system-x86_64")?;
@@ -117,8 +117,8 @@ impl Drop for Machine {
 }
 
 /// Creates the VM's system disk, kernel and initramfs from the node image.
-fn make_system(project: &Project, access: &Access, node: Node, dir: &Path) -> Result<()> {
-    let root = unpack(project, Kind::VirtualMachine, dir)?;
+fn make_system(project: &Project, kind: Kind, access: &Access, node: Node, dir: &Path) -> Result<()> {
+    let root = unpack(project, kind, dir)?;
     adapt_for_vm(&root, access, node)?;
     for name in ["vmlinuz", "initrd.img"] {
         let source = fs::read_dir(root.join("boot"))?
@@ -161,7 +161,10 @@ pub(super) fn pack(root: &Path, disk: &Path) -> Result<()> {
 fn adapt_for_vm(root: &Path, access: &Access, node: Node) -> Result<()> {
     let units = root.join("etc/systemd/system");
     fs::remove_file(units.join("systemd-udevd.service"))?;
-    fs::rename(root.join("usr/lib/pve-lab/lsblk"), root.join("usr/bin/lsblk"))?;
+    let real_lsblk = root.join("usr/lib/pve-lab/lsblk");
+    if real_lsblk.exists() {
+        fs::rename(real_lsblk, root.join("usr/bin/lsblk"))?;
+    }
     fs::write(root.join("etc/hostname"), format!("{node}\n"))?;
     for name in ["hosts", "resolv.conf"] {
         fs::write(root.join("etc").join(name), "")?;

@@ -24,6 +24,7 @@ mod programs;
 mod pve;
 mod qdevice;
 mod systemctl;
+pub mod zfs;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

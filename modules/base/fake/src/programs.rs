@@ -38,6 +38,7 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
         ("perl", ["-MPVE::CalendarEvent", .., "*/15", "2", time]) => {
             Ok(success(format!("{}\n", (time.parse::<u64>().unwrap_or(0) / 900 + 2) * 900)))
         }
+        ("perl", ["-MPVE::CalendarEvent", .., "--", "*/15"]) => Ok(success("900".to_owned())),
         ("perl", ["-MPVE::Storage", "-e", _, "--", _, ids @ ..]) => {
             Ok(success(ids.iter().map(|id| format!("{id} active 107374182400 96636764160\n")).collect()))
         }

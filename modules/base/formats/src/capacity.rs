@@ -33,6 +33,9 @@ pub struct NodeCapacity {
     pub storages: Option<BTreeMap<String, StorageSpace>>,
     /// The replication jobs of the node's guests whose replicas are unreliable, each with the reason.
     pub stale_replicas: BTreeMap<String, String>,
+    /// The ZFS pools that should not receive guests, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub zfs_problems: BTreeMap<String, String>,
 }
 
 /// The total and free space of a storage, in MiB.
@@ -66,6 +69,7 @@ impl From<&NodeFacts> for NodeCapacity {
             id_ranges: facts.id_ranges.clone(),
             storages: facts.storages.clone(),
             stale_replicas: facts.stale_replicas.clone().unwrap_or_default(),
+            zfs_problems: facts.zfs_problems.clone().unwrap_or_default(),
         }
     }
 }

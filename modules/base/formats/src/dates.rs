@@ -24,3 +24,13 @@ pub fn format_openssl(seconds: u64) -> Option<String> {
     let description = parse_borrowed::<2>(description).expect("the format description is valid");
     OffsetDateTime::from_unix_timestamp(i64::try_from(seconds).ok()?).ok()?.format(&description).ok()
 }
+
+/// Formats a duration in whole minutes, hours or days, rounded up.
+pub fn format_duration(seconds: u64) -> String {
+    match seconds {
+        0..=60 => "1 minute".to_owned(),
+        61..=7_200 => format!("{} minutes", seconds.div_ceil(60)),
+        7_201..=172_800 => format!("{} hours", seconds.div_ceil(3600)),
+        _ => format!("{} days", seconds.div_ceil(86_400)),
+    }
+}

@@ -119,6 +119,9 @@ pub struct NodeFacts {
     /// O(storages).
     #[result(sample = r#"{"100-0": "has not finished a run on this node yet"}"#)]
     pub stale_replicas: Option<BTreeMap<String, String>>,
+    /// The ZFS pools that are degraded, damaged, resilvering or full, each with the problem. C(null) without O(storages).
+    #[result(sample = r#"{"tank": "ZFS pool tank is 97% full"}"#, version_added = "1.3.0")]
+    pub zfs_problems: Option<BTreeMap<String, String>>,
     /// The network interfaces that guests can be attached to.
     #[result(sample = ["eno1", "lo", "vmbr0"])]
     pub interfaces: Option<Vec<String>>,

@@ -13,6 +13,7 @@ pub mod certificate_validation;
 pub mod check;
 pub mod corosync_conf;
 pub mod dates;
+pub mod disk;
 pub mod encoding;
 pub mod etc_pve;
 pub mod excerpts;

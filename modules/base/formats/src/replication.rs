@@ -29,6 +29,14 @@ pub struct Job {
     pub is_enabled: bool,
 }
 
+impl Job {
+    /// Returns the node that the job writes to while its guest is on `owner`. Proxmox VE reverses the job of a guest that was
+    /// moved to the job's target, but may not have done so yet (PVE/ReplicationState.pm, `job_status`).
+    pub fn target_from(&self, owner: &str) -> &str {
+        self.source.as_deref().filter(|_| self.target == owner).unwrap_or(&self.target)
+    }
+}
+
 /// Parses the jobs in `replication.cfg`.
 pub fn jobs(bytes: &[u8]) -> Vec<Job> {
     let job = |section: &Section| {

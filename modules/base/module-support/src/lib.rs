@@ -5,6 +5,7 @@
 
 pub mod audit;
 pub mod comma_list;
+pub mod disk_lists;
 pub mod limits;
 pub mod requirements;
 pub mod session;

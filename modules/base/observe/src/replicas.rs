@@ -2,14 +2,15 @@
 //! guest.
 
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
-use anyhow::Context;
-use formats::dates::format_utc;
+use anyhow::{Context, ensure};
+use formats::dates::{format_duration, format_utc};
 use formats::replication::{self, JOBS, Job, STATES, State, States};
 use host::Node;
-use tools::{calendar, tasks};
+use tools::{calendar, member_ssh, tasks};
 
+const SSH_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a job that is due may be queued behind other jobs, in seconds.
 const START_DELAY_SECS: u64 = 600;
 /// How long a migration waits for a replication job of its guest, in seconds (PVE/API2/Qemu.pm, `migrate_vm`).
@@ -66,6 +67,22 @@ pub fn local(node: &Node, own_name: &str) -> anyhow::Result<Vec<Replica>> {
         Replica { job, state, is_running }
     };
     Ok(jobs.into_iter().map(replica).collect())
+}
+
+/// Returns the states of the jobs that run on a member.
+pub fn states_on(node: &Node, member: &str) -> anyhow::Result<States> {
+    let output = member_ssh::run_on(node, member, &["cat", STATES], SSH_TIMEOUT)?;
+    // The file does not exist until the first job has run.
+    let is_valid = output.is_success() || output.stderr.contains("No such file");
+    ensure!(is_valid, "cannot read {STATES} on {member}: {}", output.tail());
+    States::parse(&output.stdout).with_context(|| format!("cannot read {STATES} on {member}"))
+}
+
+/// Makes a member run one of its jobs within a minute. A failed job would otherwise wait for up to half an hour.
+pub fn schedule_now(node: &Node, member: &str, job: &Job) -> anyhow::Result<()> {
+    let output = member_ssh::run_on(node, member, &["pvesr", "schedule-now", &job.id], SSH_TIMEOUT)?;
+    ensure!(output.is_success(), "cannot schedule replication job {} on {member}: {}", job.id, output.tail());
+    Ok(())
 }
 
 /// Returns the IDs of the jobs that are writing to this node. Their source runs `pvesm import` here, with the name of the
@@ -129,6 +146,11 @@ pub fn stale(node: &Node, replicas: &[Replica]) -> anyhow::Result<BTreeMap<Strin
         }
     }
     Ok(problems)
+}
+
+/// Describes the age of a replica from this time, as in `7 minutes old`.
+pub fn age(node: &Node, time: u64) -> String {
+    format!("{} old", format_duration(unix_time(node).saturating_sub(time)))
 }
 
 fn unix_time(node: &Node) -> u64 {

@@ -10,7 +10,7 @@ use std::io::{ErrorKind, Seek, SeekFrom, Write};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use formats::ceph::{Disk, DiskProblem};
+use formats::disk::{Disk, DiskProblem, format_size};
 use formats::storages::{self, Storages};
 use host::{Access, File};
 use host::{Cmd, Node};
@@ -30,7 +30,7 @@ const WIPEFS_TIMEOUT: Duration = Duration::from_secs(20);
 /// The reason why a disk cannot be used, as its kind and its description.
 type Problem = (DiskProblem, String);
 
-/// Lists all disks on which Proxmox VE has created an OSD or could create one.
+/// Lists all disks that Proxmox VE can use for an OSD or a ZFS pool, whether or not they are empty.
 pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Vec<Disk>> {
     let disk_entries = entries(node, own_name, timeout)?;
     let referenced = guest_devices(node, own_name)?;
@@ -132,9 +132,16 @@ pub fn is_shared(disk: &Disk, other: &Disk) -> bool {
         disk.names.iter().filter(|name| name.starts_with(NAME_DIRS[0])).cloned().collect()
     };
     let names = by_id(disk);
-    disk.size == other.size
-        && names.iter().any(|name| name.contains("/wwn-") || name.contains("-eui."))
-        && names == by_id(other)
+    disk.size == other.size && has_unique_name(disk) && names == by_id(other)
+}
+
+/// Whether `name`, which is meant for a disk of another node, identifies this disk on every node.
+pub fn is_shared_name(disk: &Disk, name: &str) -> bool {
+    name.starts_with(NAME_DIRS[0]) && has_unique_name(disk) && disk.names.iter().any(|own| own == name)
+}
+
+fn has_unique_name(disk: &Disk) -> bool {
+    disk.names.iter().any(|name| name.contains("/wwn-") || name.contains("-eui."))
 }
 
 /// Whether a disk contains only leftover data without a known signature.
@@ -281,7 +288,7 @@ fn guest_devices(node: &Node, own_name: &str) -> anyhow::Result<Vec<(String, Str
 
 /// Whether `device` is `disk` or one of its partitions. A partition's name is the disk's name followed by a number,
 /// with a `p` in between if the disk's name ends in a digit.
-fn is_part_of(device: &str, disk: &str) -> bool {
+pub fn is_part_of(device: &str, disk: &str) -> bool {
     device.strip_prefix(disk).is_some_and(|rest| {
         rest.trim_start_matches('p').bytes().all(|byte| byte.is_ascii_digit())
             && (!disk.ends_with(|character: char| character.is_ascii_digit())
@@ -387,6 +394,40 @@ pub fn find<'d>(disks: &'d [Disk], name: &str) -> anyhow::Result<&'d Disk> {
         _ => format!("there is no disk {name} in Proxmox VE's disk list, which excludes multipath, iSCSI and software RAID \
              devices"),
     })
+}
+
+/// Fails with a remedy unless the disk, which the user calls `name`, is empty.
+pub fn ensure_empty(disk: &Disk, name: &str, has_ceph_volume: bool) -> anyhow::Result<()> {
+    match &disk.problem {
+        None => Ok(()),
+        Some(problem) => {
+            anyhow::bail!("{name} is not empty: {problem}: {}", remedy(disk, name, has_ceph_volume))
+        }
+    }
+}
+
+/// Lists the disks of a node as YAML that can be copied into the inventory. Unusable disks appear as comments.
+pub fn candidates(name: &str, disks: &[Disk]) -> Vec<String> {
+    let mut lines = vec![format!("  {name}:")];
+    for disk in disks.iter().filter(|disk| disk.problem.is_none() && disk.osds.is_empty()) {
+        let details = [format_size(disk.size), disk.kind.clone(), disk.model.clone()];
+        let details: Vec<String> =
+            details.into_iter().filter(|detail| !detail.is_empty() && detail != "unknown").collect();
+        lines.push(format!("    - {}  # {}", disk.path, details.join(" ")));
+    }
+    for disk in disks.iter().filter(|disk| disk.problem.is_some() || !disk.osds.is_empty()) {
+        let reason = match disk.osds.as_slice() {
+            [] => disk.problem.clone().unwrap_or_default(),
+            osds => {
+                format!("it holds {}", Vec::from_iter(osds.iter().map(|id| format!("osd.{id}"))).join(", "))
+            }
+        };
+        lines.push(format!("    # unusable: {} ({}): {reason}", disk.path, format_size(disk.size)));
+    }
+    if disks.is_empty() {
+        lines.push("    # no disks that Proxmox VE can use".to_owned());
+    }
+    lines
 }
 
 #[cfg(test)]

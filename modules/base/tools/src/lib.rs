@@ -46,3 +46,4 @@ pub mod tasks;
 pub mod time_sync;
 pub mod upgrade_checklist;
 pub mod zfs;
+pub mod zpool;

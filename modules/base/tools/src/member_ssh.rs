@@ -22,6 +22,16 @@ pub fn run(node: &Node, name: &str, command: &[&str], timeout: Duration) -> anyh
     run_at(node, name, &address(node, name)?, command, timeout)
 }
 
+/// Runs a command on this node if it is the member `name`, and otherwise over SSH. The arguments must be plain words.
+pub fn run_on(node: &Node, name: &str, command: &[&str], timeout: Duration) -> anyhow::Result<Output> {
+    match command.split_first() {
+        Some((program, args)) if name == super::names::own_name(node)? => {
+            Ok(node.run(&Cmd::new(program, args.iter().copied(), timeout))?)
+        }
+        _ => run(node, name, command, timeout),
+    }
+}
+
 /// Like [`run`], but connects to the given address of that member.
 pub fn run_at(
     node: &Node,

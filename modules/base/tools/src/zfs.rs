@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use formats::capacity::StorageSpace;
+use formats::guest_config::{GuestConfig, Volume};
 use formats::storages::Storages;
 use host::{Cmd, Node};
 
-use crate::member_ssh;
+use crate::{member_ssh, names, zpool};
 
 /// Arguments that print exact numbers and sort snapshots from oldest to newest (zfs-list(8)).
 const LIST_ARGS: [&str; 9] =
-    ["list", "-H", "-p", "-t", "filesystem,volume,snapshot", "-o", "name,written,guid", "-s", "createtxg"];
+    ["list", "-H", "-p", "-t", "filesystem,volume,snapshot", "-o", COLUMNS, "-s", "createtxg"];
+const COLUMNS: &str = "name,written,guid,refreservation,used,available";
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Datasets by their full name, such as `rpool/data/vm-100-disk-0`.
@@ -22,6 +25,10 @@ pub type Datasets = BTreeMap<String, Dataset>;
 pub struct Dataset {
     /// The bytes written since the last snapshot (zfsprops(7), `written`).
     written: u64,
+    /// The bytes that a thick volume reserves in addition to its snapshots.
+    reserved: u64,
+    /// The space of a storage that keeps its volumes below this dataset.
+    pub space: StorageSpace,
     /// The snapshots, oldest first.
     snapshots: Vec<Snapshot>,
 }
@@ -36,6 +43,22 @@ struct Snapshot {
 }
 
 impl Dataset {
+    /// Returns the bytes of data in the dataset and its snapshots.
+    pub fn data(&self) -> u64 {
+        self.written + self.snapshots.iter().map(|snapshot| snapshot.written).sum::<u64>()
+    }
+
+    /// Returns the bytes that a replica needs.
+    pub fn replica_size(&self) -> u64 {
+        self.data() + self.reserved
+    }
+
+    /// Returns the free bytes that the next snapshot needs. A thick volume must be able to overwrite all of its data
+    /// afterwards (zfsprops(7), `refreservation`).
+    pub fn snapshot_size(&self) -> u64 {
+        self.written.min(self.reserved)
+    }
+
     /// Returns the time of the last replication snapshot, from a name such as `__replicate_100-0_1700000000__`
     /// (PVE/ReplicationState.pm, `replication_snapshot_name`).
     pub fn replicated_at(&self) -> Option<u64> {
@@ -56,16 +79,44 @@ impl Dataset {
     }
 }
 
-/// Lists the datasets that back the ZFS storages, and their volumes, on `member` or else on this node.
-pub fn list(node: &Node, member: Option<&str>, storages: &Storages) -> anyhow::Result<Datasets> {
-    let output = match member {
-        Some(name) => member_ssh::run(node, name, &[&["zfs"], &LIST_ARGS[..]].concat(), TIMEOUT)?,
-        None => node.run(&Cmd::new("zfs", LIST_ARGS, TIMEOUT))?,
+/// Returns the dataset of a guest's volume, if its replication jobs copy it (PVE/QemuConfig.pm, `get_replicatable_volumes`).
+pub fn replicated_dataset(storages: &Storages, vmid: u32, volume: &Volume) -> Option<String> {
+    let pool = storages.get(&volume.storage)?.zfs_pool()?;
+    (volume.is_replicated && volume.owner == Some(vmid)).then(|| format!("{pool}/{}", volume.name))
+}
+
+/// Returns all datasets that a guest's replication jobs copy.
+pub fn replicated_datasets(storages: &Storages, vmid: u32, config: &GuestConfig) -> BTreeSet<String> {
+    let volumes = config.volumes.iter().chain(&config.inactive_volumes);
+    volumes.filter_map(|volume| replicated_dataset(storages, vmid, volume)).collect()
+}
+
+/// Returns the datasets that were replicated for a guest at some time. A job deletes those on its target that the guest no
+/// longer has (PVE/CLI/pvesr.pm, `prepare_local_job`).
+pub fn replicas_of(datasets: &Datasets, vmid: u32) -> impl Iterator<Item = &String> {
+    let owner = |name: &str| name.rsplit('/').next()?.split('-').nth(1)?.parse::<u32>().ok();
+    let replicas = datasets
+        .iter()
+        .filter(move |(name, dataset)| owner(name) == Some(vmid) && dataset.replicated_at().is_some());
+    replicas.map(|(name, _)| name)
+}
+
+/// Lists the datasets that back the ZFS storages on a member, and their volumes.
+pub fn list(node: &Node, member: &str, storages: &Storages) -> anyhow::Result<Datasets> {
+    let output = if member == names::own_name(node)? {
+        zpool::ensure_none_suspended(node)?;
+        node.run(&Cmd::new("zfs", LIST_ARGS, TIMEOUT))?
+    } else {
+        member_ssh::run(
+            node,
+            member,
+            &[&zpool::UNLESS_SUSPENDED[..], &["zfs"], &LIST_ARGS].concat(),
+            TIMEOUT,
+        )?
     };
     ensure!(
         output.is_success(),
-        "cannot list the ZFS datasets on {}: {}",
-        member.unwrap_or("this node"),
+        "cannot list the ZFS datasets on {member}: {}",
         output.tail().replace('\n', " | ")
     );
     parse(&output.stdout, &storages.iter().filter_map(|storage| storage.zfs_pool()).collect())
@@ -75,20 +126,25 @@ fn parse(text: &str, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
     let mut datasets = Datasets::new();
     for line in text.lines() {
         let unexpected = || format!("ZFS printed the unexpected line {line:?}");
-        let [path, written, guid] =
+        let [path, written, guid, reserved, used, free] =
             Vec::from_iter(line.split('\t')).try_into().ok().with_context(unexpected)?;
         let (name, snapshot) =
             path.split_once('@').map_or((path, None), |(name, snapshot)| (name, Some(snapshot)));
         if !pools.contains(name) && !name.rsplit_once('/').is_some_and(|(pool, _)| pools.contains(pool)) {
             continue;
         }
-        let written = written.parse().with_context(unexpected)?;
+        let number = |text: &str| text.parse::<u64>().with_context(unexpected);
+        let written = number(written)?;
         let dataset = datasets.entry(name.to_owned()).or_default();
         match snapshot {
             Some(name) => {
                 dataset.snapshots.push(Snapshot { name: name.to_owned(), written, guid: guid.to_owned() })
             }
-            None => dataset.written = written,
+            None => {
+                let (used, free) = (number(used)? >> 20, number(free)? >> 20);
+                (dataset.written, dataset.reserved) = (written, number(reserved)?);
+                dataset.space = StorageSpace { total: used + free, free };
+            }
         }
     }
     Ok(datasets)
@@ -98,14 +154,60 @@ fn parse(text: &str, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
 mod tests {
     use super::*;
 
+    fn recorded(name: &str, dataset: &str) -> Dataset {
+        parse(&fake::zfs::datasets(name), &BTreeSet::from(["tank"])).unwrap()[dataset].clone()
+    }
+
     #[test]
     fn only_the_datasets_of_storages_are_kept_and_unknown_output_is_an_error() {
-        let pools = BTreeSet::from(["rpool/data"]);
-        let text = "rpool\t1\t1\nrpool/data\t1\t2\nrpool/data/vm-100-disk-0\t0\t3\nrpool/ROOT/pve-1\t9\t4\n\
-                    rpool/data/vm-100-disk-0@__replicate_100-0_1700000000__\t8192\t5\n";
-        let datasets = parse(text, &pools).unwrap();
-        assert_eq!(Vec::from_iter(datasets.keys()), ["rpool/data", "rpool/data/vm-100-disk-0"]);
-        assert_eq!(datasets["rpool/data/vm-100-disk-0"].replicated_at(), Some(1_700_000_000));
-        assert!(parse("rpool/data\t-\t2\n", &pools).is_err() && parse("rpool/data\t1\n", &pools).is_err());
+        let text = fake::zfs::datasets("replicated");
+        let datasets = parse(&text, &BTreeSet::from(["tank"])).unwrap();
+        assert_eq!(Vec::from_iter(replicas_of(&datasets, 100)), ["tank/vm-100-disk-0"]);
+        assert_eq!(datasets["tank/vm-100-disk-0"].replicated_at(), Some(1_700_000_000));
+        assert!(parse(&text, &BTreeSet::from(["rpool/data"])).unwrap().is_empty());
+        for line in ["tank\t-\t2\t0\t0\t0\n", "tank\t1\n"] {
+            assert!(parse(line, &BTreeSet::from(["tank"])).is_err());
+        }
+    }
+
+    #[test]
+    fn only_writes_make_a_copy_differ_from_another() {
+        for dataset in ["tank/vm-100-disk-0", "tank/subvol-101-disk-0"] {
+            for (one, other, expected) in [
+                ("replicated", "replica", [false, false]),
+                ("replicated", "replica-with-snapshot", [false, false]),
+                ("written", "replica", [true, false]),
+                ("replicated", "replica-written", [false, true]),
+                ("written", "replica-written", [true, true]),
+                ("unreplicated", "replica", [true, true]),
+            ] {
+                let (first, second) = (recorded(one, dataset), recorded(other, dataset));
+                let actual = [first.has_data_missing_from(&second), second.has_data_missing_from(&first)];
+                assert_eq!(actual, expected, "{dataset}: {one}, {other}");
+            }
+        }
+    }
+
+    /// The manual warns about this.
+    #[test]
+    fn access_times_count_as_writes() {
+        let [read, original] =
+            ["replica-read", "replicated"].map(|name| recorded(name, "tank/subvol-101-disk-0"));
+        assert!(read.has_data_missing_from(&original));
+    }
+
+    #[test]
+    fn predicted_sizes_match_what_zfs_uses() {
+        let mebibytes = |bytes: u64| bytes >> 20;
+        for dataset in ["tank/vm-100-disk-0", "tank/subvol-101-disk-0"] {
+            let (before, after) = (recorded("unreplicated", dataset), recorded("replicated", dataset));
+            let used = |dataset: &Dataset| dataset.space.total - dataset.space.free;
+            let replica = recorded("replica", dataset);
+            assert!(mebibytes(before.replica_size()).abs_diff(used(&replica)) <= 1, "{before:?} {replica:?}");
+            assert!(
+                mebibytes(before.snapshot_size()).abs_diff(used(&after) - used(&before)) <= 1,
+                "{after:?}"
+            );
+        }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use formats::ceph::{DesiredOsd, Disk, DiskProblem, Status};
+use formats::ceph::{DesiredOsd, Status};
+use formats::disk::{Disk, DiskProblem};
 use tools::disks;
 
 use super::DesiredState;
@@ -125,7 +126,7 @@ pub(crate) fn find<'d>(
         disks::ensure_unique_osd_ids(all_disks)?;
         return Ok(None);
     }
-    ensure_empty(disk, &osd.device, has_ceph_volume)?;
+    disks::ensure_empty(disk, &osd.device, has_ceph_volume)?;
     if let Some(name) = &osd.db_device {
         let database = database(all_disks, name, has_ceph_volume)?;
         anyhow::ensure!(
@@ -144,48 +145,7 @@ pub(crate) fn database<'d>(
 ) -> anyhow::Result<&'d Disk> {
     let disk = disks::find(all_disks, name)?;
     if disk.databases == 0 {
-        ensure_empty(disk, name, has_ceph_volume)?;
+        disks::ensure_empty(disk, name, has_ceph_volume)?;
     }
     Ok(disk)
-}
-
-fn ensure_empty(disk: &Disk, name: &str, has_ceph_volume: bool) -> anyhow::Result<()> {
-    match &disk.problem {
-        None => Ok(()),
-        Some(problem) => {
-            anyhow::bail!("{name} is not empty: {problem}: {}", disks::remedy(disk, name, has_ceph_volume))
-        }
-    }
-}
-
-/// Lists the disks of a node as YAML that can be copied into the inventory. Unusable disks appear as comments.
-pub(super) fn candidates(name: &str, disks: &[Disk]) -> Vec<String> {
-    let mut lines = vec![format!("  {name}:")];
-    for disk in disks.iter().filter(|disk| disk.problem.is_none() && disk.osds.is_empty()) {
-        let details = [format_size(disk.size), disk.kind.clone(), disk.model.clone()];
-        let details: Vec<String> =
-            details.into_iter().filter(|detail| !detail.is_empty() && detail != "unknown").collect();
-        lines.push(format!("    - {}  # {}", disk.path, details.join(" ")));
-    }
-    for disk in disks.iter().filter(|disk| disk.problem.is_some() || !disk.osds.is_empty()) {
-        let reason = match disk.osds.as_slice() {
-            [] => disk.problem.clone().unwrap_or_default(),
-            osds => format!("it holds {}", format_osds(osds)),
-        };
-        lines.push(format!("    # unusable: {} ({}): {reason}", disk.path, format_size(disk.size)));
-    }
-    if disks.is_empty() {
-        lines.push("    # no disks that Proxmox VE can use".to_owned());
-    }
-    lines
-}
-
-/// Formats a size in decimal units, as disk manufacturers do.
-pub(super) fn format_size(bytes: u64) -> String {
-    let mut value = bytes as f64 / 1e9;
-    let mut unit = "GB";
-    if value >= 1e3 {
-        (value, unit) = (value / 1e3, "TB");
-    }
-    format!("{value:.1} {unit}")
 }

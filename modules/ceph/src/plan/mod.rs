@@ -245,8 +245,9 @@ pub fn plan(desired: &DesiredState) -> Plan {
     plan.checks = Selection::ignoring(&desired.ignore).run(CHECKS, &subject);
     plan.steps = steps(desired, &plan, &osds);
     plan.side_effects = side_effects(&plan);
-    plan.disks =
-        inspected_hosts().flat_map(|(host, facts)| disks::candidates(&host.name, &facts.disks)).collect();
+    plan.disks = inspected_hosts()
+        .flat_map(|(host, facts)| tools::disks::candidates(&host.name, &facts.disks))
+        .collect();
     plan
 }
 
@@ -343,7 +344,7 @@ fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<Strin
             let count = osd.osds.unwrap_or(1);
             let description = if count == 1 { "an OSD".to_owned() } else { format!("{count} OSDs") };
             let database = osd.db_device.iter().map(|device| format!(" with its database on {device}"));
-            let (size, database) = (disks::format_size(disk.size), String::from_iter(database));
+            let (size, database) = (formats::disk::format_size(disk.size), String::from_iter(database));
             additions.push(format!("{description} on {} ({size}){database}", osd.device));
         }
         if !additions.is_empty() {

@@ -1,6 +1,7 @@
 //! Tests Ceph planning with the facts of small clusters.
 
-use formats::ceph::{Disk, GlobalConf};
+use formats::ceph::GlobalConf;
+use formats::disk::Disk;
 use formats::facts::Address;
 use formats::finding::fatal_lines;
 

@@ -50,7 +50,7 @@ pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
         || validate::inspect(node, &expected, COMMAND_TIMEOUT),
     );
     if let Some(states) = storages {
-        validate::add_storages(&expected, &mut inspection, states);
+        validate::add_storages(node, &expected, &mut inspection, states);
     }
     validate::add_replication(node, &expected, &mut inspection);
     inspection.accept_findings(&expected);

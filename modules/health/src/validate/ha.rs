@@ -56,7 +56,10 @@ pub(super) fn run(
             .unwrap_or(NodeCapacity { memory: view.memory_available, ..NodeCapacity::default() })
     };
     let capacities = views.map(|view| (view.node.clone(), capacity_of(view))).collect();
-    selection.run(&table, &Subject { node, facts, cluster, config: &config, capacities, timeout })
+    selection.run(
+        &table,
+        &Subject { node, facts, cluster, config: &config, capacities, planned_jobs: &[], timeout },
+    )
 }
 
 fn table() -> Vec<Check<CheckFn>> {

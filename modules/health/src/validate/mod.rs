@@ -16,6 +16,7 @@ mod storages;
 mod system;
 mod table;
 mod view;
+mod zfs;
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::{Finding, Severity, Status};
 use host::{Deadline, Node, Progress};
 use observe::gather::{self, gather};
-use tools::corosync_log;
+use tools::{corosync_log, zpool};
 
 use crate::ignoring;
 pub use storages::StorageStates;
@@ -46,6 +47,9 @@ const USABILITY_CHECKS: &[&str] = &[
     "address-told",
     "guest-services",
     "sdn-loaded",
+    "zfs-pools",
+    "zfs-errors",
+    "zfs-space",
     storages::CHECK.id,
     proxy::CHECK.id,
     migration::CHECK.id,
@@ -56,6 +60,7 @@ pub fn checks() -> Vec<Check> {
     [
         describe(CHECKS),
         PEER_CHECKS.to_vec(),
+        describe(zfs::CHECKS),
         vec![storages::CHECK],
         describe(ceph::CHECKS),
         ha::checks(),
@@ -266,20 +271,34 @@ pub fn test_storages(node: &Node, expected: &Expected) -> Option<anyhow::Result<
     (is_wanted && node.is_pmxcfs_mounted()).then(|| StorageStates::query(node, expected.is_report))
 }
 
-/// Adds the check that this node can use its storages. A report has tested all of them, and adds them to the facts.
-pub fn add_storages(expected: &Expected, inspection: &mut Inspection, states: anyhow::Result<StorageStates>) {
+/// Adds the checks of this node's ZFS pools, if it has any, and the check that it can use its storages. A report has tested
+/// all storages, and adds them to the facts.
+pub fn add_storages(
+    node: &Node,
+    expected: &Expected,
+    inspection: &mut Inspection,
+    states: anyhow::Result<StorageStates>,
+) {
     if inspection.view.is_none() {
         return;
     }
     let is_ceph_outage =
         |check: &Finding| ["ceph-monitors", "ceph-data"].contains(&&*check.id) && check.is_fatal();
     let is_ceph_down = inspection.checks.iter().any(is_ceph_outage);
+    let (selection, location) = (expected.selection(), expected.location(&inspection.facts.node));
+    let pools = if selection.skips_all(zfs::CHECKS) { Ok(Vec::new()) } else { zpool::health(node) };
+    let is_zfs_down = pools.iter().flatten().any(zpool::Pool::is_suspended);
+    inspection.checks.extend(match pools {
+        Ok(pools) if pools.is_empty() => Vec::new(),
+        Ok(pools) => selection.run(zfs::CHECKS, &zfs::Subject { pools: &pools, location: location.clone() }),
+        Err(error) => vec![selection.evaluate(&zfs::CHECKS[0], Err(error))],
+    });
     let result = states.and_then(|states| {
-        let finding = states.evaluate(&expected.location(&inspection.facts.node), is_ceph_down);
+        let finding = states.evaluate(&location, is_ceph_down, is_zfs_down);
         inspection.facts.storages = expected.is_report.then_some(states.active);
         finding
     });
-    inspection.checks.push(expected.selection().evaluate(&storages::CHECK, result));
+    inspection.checks.push(selection.evaluate(&storages::CHECK, result));
     inspection.accept_findings(expected);
     inspection.tolerate_unusable(expected);
 }
@@ -303,7 +322,8 @@ pub fn add_replication(node: &Node, expected: &Expected, inspection: &mut Inspec
     let (selection, check) = (expected.selection(), replication::CHECK);
     if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
         inspection.checks.extend(
-            replication::run(node, &inspection.facts.node).map(|result| selection.evaluate(&check, result)),
+            replication::run(node, &inspection.facts.node, expected.is_report)
+                .map(|result| selection.evaluate(&check, result)),
         );
     }
 }

@@ -1,35 +1,85 @@
 //! Checks the replication jobs of this node's guests.
 
+use std::collections::BTreeMap;
+
 use formats::check::Check;
 use formats::finding::Finding;
 use host::Node;
 use observe::replicas::{self, Replica};
+use tools::guests::{self, Kind};
+use tools::zfs::{self, Dataset};
+
+/// Warnings by job ID.
+type Notes = BTreeMap<String, String>;
 
 /// The ID, description and remedy of the replication check.
 pub(super) const CHECK: Check = Check::error(
     "replication-fresh",
-    "Each enabled replication job has succeeded, is not failing, and has not missed two runs. A job's first run on a \
-     node causes only a warning, and so does an unreachable target until two runs have been missed. Runs only for alerts and with \
-     the option C(backups), which C(sddc.pve.check) sets.",
+    "No enabled replication job is failing, or has missed two runs. A first run, a brief outage of the target, and a \
+     replica that a report does not find on the target cause only a warning. Runs only for alerts and with the \
+     option C(backups), which C(sddc.pve.check) sets.",
     "Read the job's log in the guest's *Replication* panel, fix the cause, and click *Schedule now*.",
     (),
 );
 
 /// Runs the check. Returns `None` if no guest on this node has a replication job.
-pub(super) fn run(node: &Node, own_name: &str) -> Option<anyhow::Result<Finding>> {
+pub(super) fn run(node: &Node, own_name: &str, asks_targets: bool) -> Option<anyhow::Result<Finding>> {
+    let check = |mut local_jobs: Vec<Replica>| {
+        let notes =
+            if asks_targets { compare_with_targets(node, own_name, &mut local_jobs)? } else { Notes::new() };
+        evaluate(node, &local_jobs, &notes)
+    };
     match replicas::local(node, own_name) {
         Ok(local_jobs) if local_jobs.is_empty() => None,
-        local_jobs => Some(local_jobs.and_then(|local_jobs| evaluate(node, &local_jobs))),
+        local_jobs => Some(local_jobs.and_then(check)),
     }
 }
 
-fn evaluate(node: &Node, local_jobs: &[Replica]) -> anyhow::Result<Finding> {
+/// Replaces the time of each job's last success with that of the snapshots on its target, if they are older. The job's
+/// state does not show that the target was reinstalled or rolled back. Returns what is missing or unknown.
+fn compare_with_targets(node: &Node, own_name: &str, local_jobs: &mut [Replica]) -> anyhow::Result<Notes> {
+    let (storages, online) = (observe::storage_list(node)?, tools::pmxcfs::members(node)?.online());
+    let (own_guests, mut listings, mut notes) =
+        (observe::all_guests(node)?.remove(own_name), BTreeMap::new(), Notes::new());
+    for Replica { job, state, is_running } in local_jobs {
+        let guest = own_guests.iter().flatten().find(|guest| guest.vmid == job.vmid);
+        let is_settled =
+            state.last_sync > 0 && state.fail_count == 0 && !*is_running && online.contains(&job.target);
+        let Some(guest) = guest.filter(|_| is_settled) else { continue };
+        let config = guests::config(node, own_name, Kind::from_vmlist(&guest.kind), job.vmid)?;
+        for name in zfs::replicated_datasets(&storages, job.vmid, &config) {
+            let listing =
+                listings.entry(job.target.clone()).or_insert_with(|| zfs::list(node, &job.target, &storages));
+            match listing.as_ref().map(|datasets| datasets.get(&name).and_then(Dataset::replicated_at)) {
+                Ok(Some(time)) => state.last_sync = state.last_sync.min(time),
+                Ok(None) => {
+                    _ = notes.insert(job.id.clone(), format!("has no replica of {name} on that node"))
+                }
+                Err(error) => _ = notes.insert(job.id.clone(), format!("could not be verified ({error:#})")),
+            }
+        }
+    }
+    Ok(notes)
+}
+
+/// Lists the age of each replica, oldest first.
+fn describe_ages(node: &Node, local_jobs: &[Replica]) -> String {
+    let mut sorted = Vec::from_iter(local_jobs);
+    sorted.sort_by_key(|replica| replica.state.last_sync);
+    let ages = sorted.iter().map(|Replica { job, state, .. }| {
+        format!("{} on {}: {}", job.id, job.target, replicas::age(node, state.last_sync))
+    });
+    Vec::from_iter(ages).join(", ")
+}
+
+fn evaluate(node: &Node, local_jobs: &[Replica], notes: &Notes) -> anyhow::Result<Finding> {
     let stale = replicas::stale(node, local_jobs)?;
     let (mut lines, mut is_error) = (Vec::new(), false);
     for Replica { job, state, is_running } in local_jobs {
         let retry_note =
             state.was_target_briefly_unreachable().then_some("could not reach that node and will be retried");
-        let Some(problem) = stale.get(&job.id).map(String::as_str).or(retry_note) else { continue };
+        let problem = stale.get(&job.id).or(notes.get(&job.id));
+        let Some(problem) = problem.map(String::as_str).or(retry_note) else { continue };
         let is_initial_sync =
             state.last_sync == 0 && state.fail_count == 0 && (*is_running || state.last_try == 0);
         is_error |= stale.contains_key(&job.id) && !is_initial_sync;
@@ -38,7 +88,7 @@ fn evaluate(node: &Node, local_jobs: &[Replica]) -> anyhow::Result<Finding> {
     let hint =
         "read the job's log in the guest's Replication panel, fix the cause, and click \"Schedule now\"";
     match (lines.is_empty(), is_error) {
-        (true, _) => Finding::passed(format!("{} jobs", local_jobs.len())),
+        (true, _) => Finding::passed(describe_ages(node, local_jobs)),
         (false, true) => Finding::failed(lines.join("; "), hint),
         (false, false) => Finding::warned(lines.join("; "), hint),
     }
@@ -56,10 +106,10 @@ mod tests {
     fn failing_job_is_an_error_and_job_about_to_recover_is_a_warning() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.machine().put_guest(100, "qemu", "pve1", "");
-        assert!(run(&fake.node(), "pve1").is_none());
+        assert!(run(&fake.node(), "pve1", false).is_none());
         fake.write(JOBS, "local: 100-0\n\ttarget pve2\n");
         for (state, is_fatal, expected_text) in [
-            (r#""last_sync":4000000000"#, false, "1 jobs"),
+            (r#""last_sync":4000000000"#, false, "100-0 on pve2: 1 minute old"),
             (r#""last_sync":7,"fail_count":1,"error":"out of space""#, true, "100-0 to pve2 is failing"),
             (r#""last_sync":7"#, true, "has not run since 1970"),
             (r#""last_sync":4000000000,"fail_count":1,"error":"exit code 255""#, false, "will be retried"),
@@ -67,8 +117,33 @@ mod tests {
             ("", false, "has not finished a run on this node yet"),
         ] {
             fake.write(STATES, format!(r#"{{"100":{{"local/pve2":{{{state}}}}}}}"#));
-            let finding = Selection::default().evaluate(&CHECK, run(&fake.node(), "pve1").unwrap());
+            let finding = Selection::default().evaluate(&CHECK, run(&fake.node(), "pve1", false).unwrap());
             assert!(finding.is_fatal() == is_fatal && finding.finding.contains(expected_text), "{finding:?}");
+        }
+    }
+
+    #[test]
+    fn a_report_believes_the_target_rather_than_the_state_of_the_job() {
+        let conf = fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+        for (on_target, expected) in [
+            (
+                "replica",
+                "[ERROR replication-fresh] replication job 100-0 to pve2 has not run since 2023-11-14",
+            ),
+            (
+                "healthy",
+                "[WARNING replication-fresh] replication job 100-0 to pve2 has no replica of tank/vm-100-disk-0",
+            ),
+        ] {
+            let fake = Fake::member("pve1", "10.88.0.11", &conf);
+            fake.machine().put_guest(100, "qemu", "pve1", "scsi0: tank:vm-100-disk-0\n");
+            fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n");
+            fake.write(JOBS, "local: 100-0\n\ttarget pve2\n");
+            fake.write(STATES, r#"{"100":{"local/pve2":{"last_sync":4000000000}}}"#);
+            fake::zfs::replay_datasets(&fake, &[("pve2", on_target)]);
+            observe::gather::gather(&fake.node(), std::time::Duration::from_secs(1));
+            let line = Selection::default().evaluate(&CHECK, run(&fake.node(), "pve1", true).unwrap()).line();
+            assert!(line.starts_with(expected), "{line}");
         }
     }
 }

@@ -60,6 +60,11 @@ impl StorageStates {
         let mut states = Self { on_ceph: LocalCeph { monitors: &[] }.storages(&config), ..Self::default() };
         let on_zfs = config.iter().filter(|storage| storage.zfs_pool().is_some());
         states.on_zfs.extend(on_zfs.map(|storage| storage.id.clone()));
+        // Every test would leave a process behind that cannot be killed.
+        if let Err(error) = tools::zpool::ensure_none_suspended(node) {
+            let untested = ids.extract_if(.., |id| states.on_zfs.contains(id));
+            states.unusable.extend(untested.map(|id| (id, error.to_string())));
+        }
         let output = if ids.is_empty() { String::new() } else { run_script(node, &ids)? };
         for id in ids {
             match parse_status(&output, &id) {
@@ -70,15 +75,23 @@ impl StorageStates {
         Ok(states)
     }
 
-    /// Returns the finding. If Ceph is down, which its own checks report, its storages are left out.
-    pub(super) fn evaluate(&self, location: &str, is_ceph_down: bool) -> anyhow::Result<Finding> {
-        let unusable = self.unusable.iter().filter(|(id, _)| !(is_ceph_down && self.on_ceph.contains(id)));
+    /// Returns the finding. If Ceph or ZFS is down, which its own checks report, its storages are left out.
+    pub(super) fn evaluate(
+        &self,
+        location: &str,
+        is_ceph_down: bool,
+        is_zfs_down: bool,
+    ) -> anyhow::Result<Finding> {
+        let is_reported =
+            |id| is_ceph_down && self.on_ceph.contains(id) || is_zfs_down && self.on_zfs.contains(id);
+        let unusable = self.unusable.iter().filter(|(id, _)| !is_reported(id));
         let problems =
             Vec::from_iter(unusable.map(|(id, reason)| format!("storage {id} is not usable: {reason}")));
         if problems.is_empty() {
             return match self.unusable.is_empty() {
                 true => Finding::passed("all enabled storages are active"),
-                false => Finding::skipped("Ceph is not available"),
+                false if is_ceph_down => Finding::skipped("Ceph is not available"),
+                false => Finding::skipped("a ZFS pool is suspended"),
             };
         }
         let repair = match self.unusable.values().all(|reason| reason.starts_with("unsupported type")) {

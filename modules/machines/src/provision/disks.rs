@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use formats::ceph::Disk;
+use formats::disk::Disk;
 use serde_json::Value;
 
 use super::answer::Disks;

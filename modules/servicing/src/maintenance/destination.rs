@@ -13,6 +13,8 @@ use super::obstacles::Candidate;
 pub(super) const MEMORY_FORECAST: &str = "memory-forecast";
 /// ID of the check for disks that would fill a storage.
 pub(super) const SPACE_FORECAST: &str = "space-forecast";
+/// ID of the check for unhealthy ZFS pools.
+pub(super) const ZFS_FORECAST: &str = "zfs-forecast";
 /// ID of the check for a VM that would migrate back to a CPU with fewer features.
 pub(super) const PROCESSOR_FORECAST: &str = "processor-forecast";
 /// ID of the check for a guest with settings or rules from a later Proxmox VE release.
@@ -128,7 +130,8 @@ fn rejection_reason(
     let replication_problem = capabilities
         .replication_problem(candidate.hosted_guest(), node)
         .map(|problem| format!("its {problem}: repair the job first"));
-    replication_problem
+    unless_ignored(ZFS_FORECAST, candidate.unhealthy_pool(node))
+        .or(replication_problem)
         .or(candidate.leftover_drive(node))
         .or(copy_not_allowed)
         .or(unless_ignored(SPACE_FORECAST, space_shortfall))

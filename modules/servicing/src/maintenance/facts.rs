@@ -64,6 +64,8 @@ pub struct Facts {
     pub ceph_blockers: Vec<String>,
     /// Ceph daemon restarts that Proxmox VE is performing. Only gathered if this node has a Ceph daemon.
     pub ceph_restarts: Vec<String>,
+    /// The problems of this node's ZFS pools.
+    pub zfs_problems: Vec<String>,
     /// Descriptions of the network changes that the next boot of this node would apply.
     pub pending_network: Vec<String>,
     /// IDs of the enabled backup jobs that run only on this node.

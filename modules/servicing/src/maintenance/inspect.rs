@@ -10,7 +10,7 @@ use observe::controller::Controller;
 use observe::membership_state::MembershipState;
 use observe::replicas;
 use tools::guests::{self, Kind};
-use tools::{ceph, ha_manager, lrm, names, tasks};
+use tools::{ceph, ha_manager, lrm, names, tasks, zpool};
 
 use super::{
     Action, Facts, Guest, MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT,
@@ -59,9 +59,13 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         local_guests.push(Guest { vmid, kind, config, machine_type, is_paused: paused.contains(&vmid) });
     }
     let mut capacities = eligibility::capacities(nodes);
-    let (mut pending_network, mut local_backup_jobs) = (Vec::new(), Vec::new());
+    let (mut pending_network, mut local_backup_jobs, mut zfs_problems) = (Vec::new(), Vec::new(), Vec::new());
     if matches!(action, Action::Evacuate) {
         pending_network = pending_network::describe(node, &own_name)?;
+        zfs_problems = match zpool::risks(node) {
+            Ok(risks) => risks.into_values().collect(),
+            Err(error) => vec![format!("the state of its ZFS pools is unknown ({error:#})")],
+        };
         let mut jobs = observe::backup_jobs(node)?;
         jobs.retain(|job| job.is_enabled && job.node.as_ref() == Some(&own_name));
         local_backup_jobs.extend(jobs.into_iter().map(|job| job.id));
@@ -106,6 +110,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         local_backup_jobs,
         ceph_blockers,
         ceph_restarts,
+        zfs_problems,
         own_name,
     })
 }

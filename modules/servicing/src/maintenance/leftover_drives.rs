@@ -24,10 +24,7 @@ pub(super) fn find(
         for drive in volumes.filter(|volume| volume.is_regenerated) {
             let (target, storage, name) = (&job.target, &drive.storage, &drive.name);
             let Some(pool) = storages.get(storage).and_then(|storage| storage.zfs_pool()) else { continue };
-            let problem = match listings
-                .entry(target)
-                .or_insert_with(|| zfs::list(node, Some(target), storages))
-            {
+            let problem = match listings.entry(target).or_insert_with(|| zfs::list(node, target, storages)) {
                 Ok(datasets) if !datasets.contains_key(&format!("{pool}/{name}")) => continue,
                 Ok(_) => format!(
                     "{target} still has an old copy of its cloud-init drive, which would make the migration fail: run \

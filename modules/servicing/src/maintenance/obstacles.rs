@@ -10,6 +10,7 @@ use ha::eligibility::HostedGuest;
 use tools::guests::Kind;
 
 use super::budget::CopySizes;
+use super::destination::ZFS_FORECAST;
 use super::facts::{Facts, Guest};
 
 /// First QEMU machine version that can migrate a VM with the VNC clipboard.
@@ -255,6 +256,21 @@ impl<'a> Candidate<'a> {
             *sizes.entry(&volume.storage).or_default() += volume.size;
         }
         sizes
+    }
+
+    /// Describes the problem, if any, of a ZFS pool that would hold the guest's disks on the node.
+    pub(super) fn unhealthy_pool(&self, node: &str) -> Option<String> {
+        let capabilities = &self.facts.capabilities;
+        let problems = &capabilities.capacities.get(node)?.zfs_problems;
+        let problem = self
+            .guest
+            .config
+            .storages
+            .iter()
+            .find_map(|id| problems.get(capabilities.storages.get(id)?.zfs_pool()?.split('/').next()?))?;
+        Some(format!(
+            "on {node}, {problem}: wait until the pool is healthy, or accept the risk with pve_ignore_checks={ZFS_FORECAST}"
+        ))
     }
 
     /// Returns the reason, if any, why the VM's cloud-init drive cannot be copied to the node.

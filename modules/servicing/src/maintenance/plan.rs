@@ -72,6 +72,7 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     }
     if !request.is_temporary {
         plan.warnings.extend(facts.pending_network.iter().cloned());
+        plan.warnings.extend(facts.zfs_problems.iter().map(|problem| format!("on {own_name}, {problem}")));
     }
     let has_migrations = !plan.moves.is_empty() || !plan.managed.is_empty();
     plan.warnings.extend(facts.local_backup_jobs.iter().filter(|_| has_migrations).map(|id| {

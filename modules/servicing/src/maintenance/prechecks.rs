@@ -1,10 +1,11 @@
-//! Checks whether the cluster can operate without a node. Covers quorum, other nodes that are out of service, Ceph and
-//! pending network changes, but not the node's guests. Performs no I/O.
+//! Checks whether the cluster can operate without a node. Covers quorum, other nodes that are out of service, Ceph, ZFS
+//! and pending network changes, but not the node's guests. Performs no I/O.
 
 use formats::finding::Finding;
 
 use super::Request;
 use super::busy::TASKS_RUNNING;
+use super::destination::ZFS_FORECAST;
 use super::facts::Facts;
 use super::pending_network::PENDING_NETWORK;
 
@@ -43,6 +44,14 @@ pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
             facts.ceph_blockers.join("; ")
         );
         findings.push(Finding::error("ceph-forecast", message));
+    }
+    // Maintenance itself is allowed, because it is the way to replace a disk.
+    if request.is_temporary && !facts.zfs_problems.is_empty() && !request.is_ignored(ZFS_FORECAST) {
+        let message = format!(
+            "on {own_name}, {}: wait until the pool is healthy, or accept the risk with pve_ignore_checks={ZFS_FORECAST}",
+            facts.zfs_problems.join("; ")
+        );
+        findings.push(Finding::error(ZFS_FORECAST, message));
     }
     if !request.is_ignored(TASKS_RUNNING) {
         findings.extend(facts.ceph_restarts.iter().map(|message| Finding::error(TASKS_RUNNING, message)));

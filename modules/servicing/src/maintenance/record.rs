@@ -68,7 +68,8 @@ pub struct StoppedGuest {
 }
 
 impl StoppedGuest {
-    pub(crate) fn display_name(&self) -> String {
+    /// Returns the guest's type and ID, as in `VM 100`.
+    pub fn display_name(&self) -> String {
         format!("{} {}", self.kind.label(), self.vmid)
     }
 }

@@ -31,6 +31,13 @@ pub const REFUSALS: &[Check] = &[
         (),
     ),
     Check::error(
+        "zfs-forecast",
+        "No guest would migrate to a ZFS pool that is degraded, damaged, resilvering or full. For an update or an \
+         upgrade, the node's own pools must be healthy too.",
+        "Repair the pool, or wait until it has resilvered. See [A pool is not healthy](zfs.md#a-pool-is-not-healthy).",
+        (),
+    ),
+    Check::error(
         "tasks-running",
         "Backups, restores, replication and other tasks on the node finish in time, and Proxmox VE is not \
          restarting Ceph daemons.",

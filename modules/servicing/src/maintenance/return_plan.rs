@@ -4,7 +4,7 @@
 use tools::guests::Kind;
 
 use super::budget::Budget;
-use super::destination::{PROCESSOR_FORECAST, SPACE_FORECAST};
+use super::destination::{PROCESSOR_FORECAST, SPACE_FORECAST, ZFS_FORECAST};
 use super::obstacles::Candidate;
 use super::{Facts, MovedGuest, Plan, Request};
 
@@ -38,6 +38,7 @@ pub fn plan_return(facts: &Facts, request: &Request, original_node: &str, guests
             ));
         }
         reasons.extend(candidate.leftover_drive(original_node));
+        reasons.extend(candidate.unhealthy_pool(original_node).filter(|_| !request.is_ignored(ZFS_FORECAST)));
         if guest.kind == Kind::Qemu && !copy_sizes.is_empty() && !request.local_disks {
             reasons.push(
                 "it has disks on local storage: set pve_maintenance_local_disks=true to copy them".to_owned(),

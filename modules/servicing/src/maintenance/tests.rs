@@ -655,3 +655,5 @@ fn guest_with_a_unique_id_avoids_nodes_that_would_drop_it() {
     assert_eq!(describe("meta: ctime=1", ["9.2.4", "9.2.4", "9.3.1"]), "VM 1 migrates to pve1");
     assert_eq!(describe(with_uid, ["9.2.4"; 3]), "VM 1 migrates to pve1");
 }
+
+mod zfs;

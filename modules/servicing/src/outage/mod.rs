@@ -11,7 +11,7 @@ pub mod member;
 mod progress;
 mod record;
 mod replica_advice;
-mod replicas;
+pub mod replicas;
 mod resources;
 pub mod restored;
 pub mod selection;

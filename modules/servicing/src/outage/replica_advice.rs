@@ -2,6 +2,7 @@
 //! if ZFS shows that it discards no data.
 
 use formats::dates::format_utc;
+use host::Node;
 
 use super::replicas::{Comparison, Verdict};
 use crate::maintenance::StoppedGuest;
@@ -51,12 +52,15 @@ pub(super) fn after_restore(
 
 /// Returns what to add to the warning about a missing disk, which is nothing unless the guest has a replica.
 pub(super) fn for_missing_disk(
+    node: &Node,
     guest: &StoppedGuest,
     own_name: &str,
     comparison: &Comparison,
     is_managed: bool,
 ) -> String {
-    let describe = |(name, time): (&String, &u64)| format!("{name} has a replica from {}", format_utc(*time));
+    let describe = |(name, time): (&String, &u64)| {
+        format!("{name} has a replica from {} ({})", format_utc(*time), observe::replicas::age(node, *time))
+    };
     let keep = "Do not restore the guest from a backup first, because Proxmox VE may then delete the replica";
     let newest = match &comparison.verdict {
         Verdict::NewestOn(target) => comparison.replicas.get_key_value(target),
@@ -66,12 +70,13 @@ pub(super) fn for_missing_disk(
         // HA accepts a moved configuration only while the resource is stopped (PVE/HA/Manager.pm,
         // `next_state_stopped`).
         let skip = if is_managed { "skip the guest with pve_start_skip, " } else { "" };
-        return format!(
-            ". {}. To use it, {skip}{} and start the guest there{}. {keep}",
-            describe(replica),
-            move_to(guest, own_name, target),
-            unreplicated(comparison)
-        );
+        let is_complete =
+            comparison.unreplicated_disks.is_empty() && !comparison.incomplete.contains_key(target);
+        let action = match is_complete && !is_managed {
+            true => format!("run sddc.pve.reinstate again with -e pve_failover_guests={}", guest.vmid),
+            false => format!("{skip}{} and start the guest there", move_to(guest, own_name, target)),
+        };
+        return format!(". {}. To use it, {action}{}. {keep}", describe(replica), unreplicated(comparison));
     }
     let reason = match &comparison.verdict {
         Verdict::Ambiguous(reason) => Some(reason),

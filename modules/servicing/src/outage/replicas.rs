@@ -1,4 +1,4 @@
-//! Compares the copies of a replicated guest's disks after a restore or a reinstallation. Replication always runs from
+//! Compares the copies of a replicated guest's disks after a restore, a reinstallation or the loss of a node. Replication always runs from
 //! the node that owns the guest's configuration, and rolls the target back (pve-storage `ZFSPoolPlugin.pm`,
 //! `volume_import`). A copy counts as newer only if it has everything that the others have.
 
@@ -15,7 +15,7 @@ use crate::maintenance::StoppedGuest;
 
 /// Where the newest copy of a guest's disks is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub enum Verdict {
     /// No copy that could be compared has data that is missing on this node.
     NoneNewer,
     /// This other node has more than the guest's node, and everything that any node has.
@@ -25,17 +25,20 @@ pub(super) enum Verdict {
 }
 
 /// The result of the comparison for one guest.
-pub(super) struct Comparison {
-    pub(super) verdict: Verdict,
+pub struct Comparison {
+    /// Where the newest copy is.
+    pub verdict: Verdict,
     /// The guest's jobs, each with the reason if its copy could not be compared. `target` is the node that the job would
     /// write to.
-    pub(super) jobs: Vec<(Job, Option<String>)>,
+    pub jobs: Vec<(Job, Option<String>)>,
     /// The other nodes that have a replica, each with the time of its oldest disk.
-    pub(super) replicas: BTreeMap<String, u64>,
+    pub replicas: BTreeMap<String, u64>,
+    /// The other nodes that lack a disk of the guest, each with the name of its dataset.
+    pub incomplete: BTreeMap<String, String>,
     /// The keys of the local disks that no job replicates.
-    pub(super) unreplicated_disks: Vec<String>,
+    pub unreplicated_disks: Vec<String>,
     /// Whether the disks on this node were replicated, although the guest has no job.
-    pub(super) has_lost_job: bool,
+    pub has_lost_job: bool,
 }
 
 /// The disks of one guest on one node, by the name of their dataset.
@@ -43,10 +46,12 @@ type Disks<'d> = BTreeMap<&'d str, &'d Dataset>;
 /// The datasets of each node, or the reason why they could not be listed.
 type Listings = BTreeMap<String, Result<Datasets, String>>;
 
-/// Compares the disks of these guests with their replicas. Guests that were never replicated are omitted.
-pub(super) fn compare(
+/// Compares the disks of these guests with their replicas. Guests that were never replicated are omitted. If their node
+/// `own_name` is lost, only the replicas are compared with each other.
+pub fn compare(
     node: &Node,
     own_name: &str,
+    is_lost: bool,
     guests: &[StoppedGuest],
 ) -> anyhow::Result<BTreeMap<u32, Comparison>> {
     let (mut jobs, storages) = (observe::replicas::jobs(node)?, observe::storage_list(node)?);
@@ -54,14 +59,18 @@ pub(super) fn compare(
     if guests.is_empty() || (jobs.is_empty() && storages.iter().all(|storage| storage.zfs_pool().is_none())) {
         return Ok(BTreeMap::new());
     }
-    // Proxmox VE reverses the job of a guest that was moved to the job's target (PVE/ReplicationState.pm,
-    // `job_status`).
-    for job in jobs.iter_mut().filter(|job| job.target == own_name) {
-        job.target = job.source.clone().unwrap_or_else(|| own_name.to_owned());
+    for job in &mut jobs {
+        job.target = job.target_from(own_name).to_owned();
     }
     let names = BTreeSet::from_iter(jobs.iter().map(|job| job.target.as_str()).chain([own_name]));
     let listings = Listings::from_iter(names.into_iter().map(|name| {
-        let datasets = zfs::list(node, (name != own_name).then_some(name), &storages);
+        let datasets = match is_lost && name == own_name {
+            true => Ok(storages
+                .iter()
+                .filter_map(|storage| Some((storage.zfs_pool()?.to_owned(), Dataset::default())))
+                .collect()),
+            false => zfs::list(node, name, &storages),
+        };
         (name.to_owned(), datasets.map_err(|error| format!("{error:#}")))
     }));
     let mut comparisons = BTreeMap::new();
@@ -105,7 +114,15 @@ impl Subject<'_> {
         let unreplicated = self.config.volumes.iter().filter(is_unreplicated);
         let replicas =
             others.iter().filter_map(|(name, disks)| Some(((*name).to_owned(), replicated_at(disks)?)));
+        let incomplete = others.iter().filter_map(|(name, disks)| {
+            let mut needed = self.config.volumes.iter().filter_map(|volume| self.dataset_of(volume));
+            // A dataset without a snapshot is still being received.
+            let missing = needed
+                .find(|name| disks.get(name.as_str()).is_none_or(|disk| disk.replicated_at().is_none()))?;
+            Some(((*name).to_owned(), missing))
+        });
         Comparison {
+            incomplete: incomplete.collect(),
             verdict: match &own_disks {
                 Ok(own_disks) => self.verdict(own_disks, &others, unknown),
                 Err(_) => Verdict::NoneNewer,
@@ -144,24 +161,17 @@ impl Subject<'_> {
         }
     }
 
-    /// Returns the dataset of a volume that the guest's jobs replicate (PVE/QemuConfig.pm, `get_replicatable_volumes`).
     fn dataset_of(&self, volume: &Volume) -> Option<String> {
-        let pool = self.storages.get(&volume.storage)?.zfs_pool()?;
-        (volume.is_replicated && volume.owner == Some(self.vmid)).then(|| format!("{pool}/{}", volume.name))
+        zfs::replicated_dataset(self.storages, self.vmid, volume)
     }
 
-    /// Returns the datasets that a job would overwrite or delete: the guest's replicated volumes, and any other that was
-    /// replicated for it (PVE/CLI/pvesr.pm, `prepare_local_job`). A job never touches a cloud-init drive.
+    /// Returns the datasets that a job would overwrite or delete. A job never touches a cloud-init drive.
     fn affected_datasets(&self, listings: &Listings) -> BTreeSet<String> {
-        let vmid = self.vmid.to_string();
-        let belongs_to_guest =
-            |name: &str| name.rsplit('/').next().and_then(|leaf| leaf.split('-').nth(1)) == Some(&vmid);
-        let replicated = listings.values().flatten().flatten();
-        let replicated =
-            replicated.filter(|(name, dataset)| belongs_to_guest(name) && dataset.replicated_at().is_some());
-        let volumes = self.config.volumes.iter().chain(&self.config.inactive_volumes);
-        let configured = volumes.filter_map(|volume| self.dataset_of(volume));
-        configured.chain(replicated.map(|(name, _)| name.clone())).collect()
+        let mut names = zfs::replicated_datasets(self.storages, self.vmid, self.config);
+        names.extend(
+            listings.values().flatten().flat_map(|datasets| zfs::replicas_of(datasets, self.vmid)).cloned(),
+        );
+        names
     }
 }
 

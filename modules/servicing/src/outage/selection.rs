@@ -71,11 +71,11 @@ impl Selection {
         self.outdated.extend(local_guests.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
         let incomplete = disks::guests_with_missing_disks(node, own_name, &local_guests)?;
         let uncompared = incomplete.iter().filter(|_| !is_restored).map(|(guest, _)| guest.clone());
-        let comparisons = replicas::compare(node, own_name, &Vec::from_iter(uncompared))?;
+        let comparisons = replicas::compare(node, own_name, false, &Vec::from_iter(uncompared))?;
         for (guest, reason) in incomplete {
             let (name, is_managed) = (guest.display_name(), managed.contains(&guest.vmid));
             let advice = comparisons.get(&guest.vmid).map_or_else(String::new, |comparison| {
-                replica_advice::for_missing_disk(&guest, own_name, comparison, is_managed)
+                replica_advice::for_missing_disk(node, &guest, own_name, comparison, is_managed)
             });
             self.notes.push(match is_managed {
                 true => format!("HA cannot start {name} on {own_name} yet: {reason}{advice}"),
@@ -108,7 +108,7 @@ impl Selection {
         own_name: &str,
         local_guests: &[StoppedGuest],
     ) -> anyhow::Result<BTreeSet<u32>> {
-        let mut comparisons = replicas::compare(node, own_name, local_guests)?;
+        let mut comparisons = replicas::compare(node, own_name, false, local_guests)?;
         let (held_jobs, mut outdated) = (node.pmxcfs().list(HELD_REPLICATION)?, BTreeSet::new());
         for guest in local_guests {
             let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };

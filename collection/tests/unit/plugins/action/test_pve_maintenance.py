@@ -6,6 +6,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 from ansible_collections.sddc.pve.plugins.action import pve_maintenance
+from ansible_collections.sddc.pve.plugins.plugin_utils import _progress
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 
 
@@ -22,7 +23,7 @@ def test_interim_results_are_shown_and_their_warnings_kept(monkeypatch):
         return results.pop(0)
 
     monkeypatch.setattr(BinaryAction, "_run_module", module)
-    monkeypatch.setattr(pve_maintenance.display, "display", lambda text, **_: shown.append(text))
+    monkeypatch.setattr(_progress.display, "display", lambda text, **_: shown.append(text))
     action = object.__new__(pve_maintenance.ActionModule)
     action._task = SimpleNamespace(args={}, async_val=0, no_log=False)
     assert action._run_module({}) == {"changed": True, "warnings": ["early", "late"]}

@@ -40,6 +40,15 @@ pub(super) fn ceph(context: &StageContext<'_>) -> Result<()> {
     context.ctx.ensure_unchanged(&before)
 }
 
+/// Tests only the preview, because ZFS needs a virtual machine.
+pub(super) fn zfs(context: &StageContext<'_>) -> Result<()> {
+    let before = context.ctx.baseline(&context.nodes[..2])?;
+    let run = play(context, "others")?.args(["--check"]).succeed()?;
+    context.ensure_summary(&run, "nothing was changed", "no node has pool tank")?;
+    ensure_contains(&run.output, "pve_zfs_disks:")?;
+    context.ctx.ensure_unchanged(&before)
+}
+
 /// Updates a package on one node from a local repository, without a reboot.
 pub(super) fn update(context: &StageContext<'_>) -> Result<()> {
     let node = context.nodes[1];

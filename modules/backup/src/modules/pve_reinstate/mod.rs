@@ -14,6 +14,7 @@ use membership::revoked_keys;
 use module_support::audit::Entry;
 use module_support::steps::{Steps, WorkResult};
 use observe::gather::gather;
+use observe::replicas;
 use operation::cluster_lock::ClusterLock;
 use servicing::outage::{Hold, failback, hold_services, restored};
 use tools::{apt, names, root_access, ssh_keys};
@@ -39,6 +40,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             Step::Hold => hold(node, check_mode),
             Step::Failback => hold_failback(node, &args.names, check_mode, steps),
             Step::Revoke => revoke(node, &args, check_mode, steps),
+            Step::Replicate => replicate(node, &args.names, check_mode),
         })
     })
 }
@@ -105,7 +107,13 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
             format!("{name} will be reinstated{workload_note}: {changes}")
         });
     }
+    let storages = observe::storage_list(node)?;
+    let pools_of = |name: &str| {
+        let pools = storages.used_by(name).filter_map(|storage| storage.zfs_pool()?.split('/').next());
+        pools.map(str::to_owned).collect()
+    };
     let plan = spec::Plan {
+        pools: args.names.iter().map(|name| (name.clone(), pools_of(name))).collect(),
         joins: joins.into_iter().map(|join| (join.name.clone(), join)).collect(),
         ceph: releases,
         has_device: facts.cluster.is_some_and(|cluster| cluster.qdevice),
@@ -175,6 +183,24 @@ fn hold_failback(node: &Node, names: &[String], check_mode: bool, steps: &mut St
     } else {
         Outcome::changed(lines.join("; "))
     })
+}
+
+/// Schedules this node's jobs to the reinstalled nodes. A job that did not run in the meantime still counts as successful,
+/// although its replica may be gone.
+fn replicate(node: &Node, names: &[String], check_mode: bool) -> WorkResult<Output> {
+    let own_name = names::own_name(node)?;
+    let mut jobs = replicas::local(node, &own_name)?;
+    jobs.retain(|replica| {
+        names.contains(&replica.job.target) && !replica.is_running && replica.state.last_try > 0
+    });
+    if jobs.is_empty() {
+        return Ok(Outcome::unchanged("no replication job needs to be scheduled"));
+    }
+    for replica in jobs.iter().filter(|_| !check_mode) {
+        replicas::schedule_now(node, &own_name, &replica.job)?;
+    }
+    let ids = Vec::from_iter(jobs.iter().map(|replica| replica.job.id.as_str())).join(", ");
+    Ok(Outcome::changed(format!("replication resumes within a minute for {ids}")))
 }
 
 fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {

@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
@@ -23,7 +23,8 @@ pub struct Args {
     /// The step to run. V(plan) runs on a member and decides which nodes join. V(hold) runs on each reinstalled node
     /// and prevents its guests from starting. V(failback) runs on a member before the join and prevents HA from moving
     /// guests to the reinstalled nodes until the guests on those nodes are started. V(revoke) runs on every member and
-    /// removes the root keys of the previous installations.
+    /// removes the root keys of the previous installations. V(replicate) runs on every member, and schedules the replication
+    /// jobs to the reinstalled nodes.
     pub step: Step,
     /// The names of the reinstalled members.
     #[option(default = [])]
@@ -54,6 +55,7 @@ pub enum Step {
     Hold,
     Failback,
     Revoke,
+    Replicate,
 }
 
 /// The module's result.
@@ -74,6 +76,8 @@ pub struct Plan {
     pub joins: BTreeMap<String, Join>,
     /// The Ceph release for each node that had Ceph daemons, by node name.
     pub ceph: BTreeMap<String, &'static str>,
+    /// The ZFS pools of the storages that each node should have, by node name.
+    pub pools: BTreeMap<String, BTreeSet<String>>,
     /// Whether the cluster has a quorum device.
     pub has_device: bool,
     /// Whether the cluster was restored from an archive and its guests have not been started since.

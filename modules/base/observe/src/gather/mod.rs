@@ -25,7 +25,9 @@ use formats::{certificate, hosts_file, inventory};
 use host::Node;
 use serde::{Deserialize, Serialize};
 use tools::cfgtool::{self, LinkStatus};
-use tools::{cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, root_access, services, ssh_keys};
+use tools::{
+    cmapctl, names, network, packages, pmxcfs, pvesm, quorumtool, root_access, services, ssh_keys, zpool,
+};
 
 use crate::replicas;
 
@@ -166,6 +168,7 @@ pub fn add_storages(node: &Node, facts: &mut NodeFacts, timeout: Duration) {
     facts.storages =
         or_record_problem(pvesm::active(node, timeout.max(STORAGE_TIMEOUT)).map(Some), &mut facts.problems);
     add_replicas(node, facts);
+    facts.zfs_problems = or_record_problem(zpool::risks(node).map(Some), &mut facts.problems);
 }
 
 /// Adds the status of the replicas of this node's guests.

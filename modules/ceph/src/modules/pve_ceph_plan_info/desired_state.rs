@@ -1,15 +1,12 @@
 //! Builds the desired Ceph configuration from the module arguments, accepting the various forms in which users can
 //! write them.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use formats::ceph::DesiredPool;
 use formats::network::Network;
-use module_support::comma_list;
-use serde_json::Value;
+use module_support::{comma_list, disk_lists};
 
-use super::spec::{self, PlannedNode};
+use super::spec;
 use crate::plan::{DesiredState, Host};
 
 impl TryFrom<spec::Args> for DesiredState {
@@ -22,9 +19,11 @@ impl TryFrom<spec::Args> for DesiredState {
         };
         let mut hosts = Vec::new();
         let inventory_disks = args.disks.unwrap_or_default();
-        ensure_known_nodes(&inventory_disks, &args.nodes)?;
+        let names = Vec::from_iter(args.nodes.iter().map(|node| (&*node.name, node.host.as_deref())));
+        disk_lists::ensure_known_nodes("pve_ceph_osds", &inventory_disks, &names)?;
         for node in args.nodes {
-            let osds = spec::disks(&disks_of(&node, &inventory_disks), &node.name)?;
+            let listed = disk_lists::of_node(&inventory_disks, &node.name, node.host.as_deref());
+            let osds = spec::disks(&[node.osds, listed].concat(), &node.name)?;
             let facts = node.ceph.map(serde_json::from_value).transpose();
             let facts = facts.with_context(|| format!("invalid Ceph facts for {}", node.name))?;
             hosts.push(Host { name: node.name, address: node.address, facts, osds });
@@ -64,49 +63,6 @@ impl TryFrom<spec::Args> for DesiredState {
             ignore: [args.ignore, args.ignore_on_nodes].concat(),
         })
     }
-}
-
-/// Returns the disks specified for a node directly, followed by those in the inventory for its host.
-fn disks_of(node: &PlannedNode, inventory_disks: &BTreeMap<String, Value>) -> Vec<Value> {
-    let host = node.host.as_ref().unwrap_or(&node.name);
-    let from_inventory = match inventory_disks.get(host) {
-        Some(Value::Object(by_name)) => by_name.get(&node.name).or_else(|| by_name.get(host)),
-        list => list,
-    };
-    let from_inventory = match from_inventory {
-        None | Some(Value::Null) => Vec::new(),
-        Some(Value::Array(disks)) => disks.clone(),
-        Some(Value::String(text)) => {
-            comma_list::split(std::slice::from_ref(text)).into_iter().map(Value::from).collect()
-        }
-        Some(single_disk) => vec![single_disk.clone()],
-    };
-    [node.osds.clone(), from_inventory].concat()
-}
-
-/// Fails if disks are listed under an unknown node name. Otherwise, disks under a misspelt name would be silently
-/// ignored.
-fn ensure_known_nodes(
-    inventory_disks: &BTreeMap<String, Value>,
-    nodes: &[PlannedNode],
-) -> anyhow::Result<()> {
-    let is_known =
-        |name: &str| nodes.iter().any(|node| node.name == name || node.host.as_deref() == Some(name));
-    let listed_names = inventory_disks
-        .values()
-        .filter_map(Value::as_object)
-        .flat_map(|by_name| by_name.keys())
-        .map(String::as_str);
-    let unknown: BTreeSet<&str> = listed_names.filter(|name| !is_known(name)).collect();
-    if unknown.is_empty() {
-        return Ok(());
-    }
-    let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-    Err(anyhow!(
-        "pve_ceph_osds lists {}, but there is no such node: the nodes are {}",
-        Vec::from_iter(unknown).join(", "),
-        names.join(", ")
-    ))
 }
 
 /// Returns the default pool, unless Ceph has only other pools. Such a cluster was set up by other means and is assumed

@@ -16,9 +16,9 @@ use module_support::steps::Steps;
 use observe::gather::gather;
 use tools::names;
 
-use crate::checks::{CHECKS, CLUSTER_CHECKS, Subject};
-use crate::{Config, DesiredConfig, Plan, eligibility};
-use spec::{Args, Output};
+use crate::checks::{CHECKS, CLUSTER_CHECKS, REPLICATION_CHECK, Subject};
+use crate::{Config, DesiredConfig, Plan, eligibility, first_copy, recoverable, replication};
+use spec::{Args, Output, Resume};
 
 /// The module's specification and entry point.
 pub static MODULE: Module<Node, Output> =
@@ -48,7 +48,6 @@ fn check_and_apply(
     steps: &mut Steps,
 ) -> ModuleResult<Output> {
     names::ensure_root(node)?;
-    let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
     let current = steps.attempt(node, "read the HA configuration", || Config::read(node))?;
     let plan = crate::plan(&current, desired);
     let releases: BTreeSet<u32> =
@@ -64,14 +63,22 @@ fn check_and_apply(
     {
         ensure_negative_node_affinity_supported(node, args)?;
     }
-    let checks = steps.attempt(node, "run the checks", || run_checks(node, args, &plan))?;
-    let changes: Vec<String> = plan.steps.iter().map(|step| step.description.clone()).collect();
+    let Assessment { checks, replication, data_loss } =
+        steps.attempt(node, "run the checks", || assess(node, args, &plan))?;
     let refusals = fatal_lines(&checks);
     // Failed checks do not block changes that only remove resources and rules or scale HA back.
-    if plan.extends_ha() && !refusals.is_empty() {
+    if plan.extends_ha() && !refusals.is_empty() || !replication.problems.is_empty() {
         let message = format!("nothing was changed: HA would not work\n{}", refusals.join("\n"));
-        return Err(Failure::new(message).returning(Output { did: None, extends: None, checks, refusals }));
+        return Err(Failure::new(message).returning(Output { checks, refusals, ..Output::default() }));
     }
+    let mut resume = args.resume.clone().unwrap_or_else(|| Resume {
+        did: replication.copies.iter().map(|copy| copy.description.clone()).collect(),
+        ..Resume::default()
+    });
+    if !check_mode && let Some(progress) = replicate(node, args, &replication, &mut resume, steps)? {
+        return Ok(Outcome::changed(progress).returning(Output { resume: Some(resume), ..Output::default() }));
+    }
+    let ha_changes = Vec::from_iter(plan.steps.iter().map(|step| step.description.clone()));
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
     let disabled = plan.after.rules.iter().filter(|rule| !rule.is_enabled());
@@ -82,17 +89,12 @@ fn check_and_apply(
         ));
     }
     if !plan.steps.is_empty() && !check_mode {
-        args.audit.ensure_writable(node)?;
-        let result = steps.attempt(node, "apply the changes", || crate::apply(node, desired, deadline));
-        let entry = Entry {
-            cluster: args.cluster_name.clone(),
-            operation: "high_availability".to_owned(),
-            subjects: changes.clone(),
-            duration: steps.elapsed(node),
-            ..Entry::default()
-        };
-        args.audit.record_result(node, entry, result, &mut steps.warnings)?;
+        let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
+        audited(node, args, "apply the changes", &ha_changes, steps, || {
+            crate::apply(node, desired, deadline).map(drop)
+        })?;
     }
+    let changes = [resume.did, ha_changes].concat();
     let msg = match (changes.is_empty(), check_mode) {
         (true, _) => "the HA configuration is up to date".to_owned(),
         (_, true) => format!("a real run would {}", changes.join("; ")),
@@ -100,7 +102,56 @@ fn check_and_apply(
     };
     let outcome = Outcome::new(!changes.is_empty(), msg);
     let outcome = diffs(&current, &plan.after).into_iter().fold(outcome, Outcome::diff);
-    Ok(outcome.returning(Output { did: Some(changes), extends: Some(plan.extends_ha()), checks, refusals }))
+    let (did, extends) = (Some(changes), Some(plan.extends_ha()));
+    Ok(outcome.returning(Output { did, extends, checks, refusals, data_loss, resume: None }))
+}
+
+/// Adds the missing replication jobs and waits for their first run. Returns the progress if an interim result is due.
+fn replicate(
+    node: &Node,
+    args: &Args,
+    plan: &replication::Plan,
+    resume: &mut Resume,
+    steps: &mut Steps,
+) -> anyhow::Result<Option<String>> {
+    if plan.copies.is_empty() {
+        return Ok(None);
+    }
+    let timeout = Duration::from_secs(args.timeout);
+    if args.resume.is_none() || plan.copies.iter().any(|copy| copy.is_new) {
+        audited(node, args, "set up replication", &resume.did, steps, || {
+            plan.add_jobs(node, args.replication_rate, Deadline::after(node, timeout))?;
+            first_copy::retry_failed(node, &plan.copies)
+        })?;
+    }
+    steps.attempt(node, "wait for the first replication", || {
+        first_copy::wait(
+            node,
+            &plan.copies,
+            &mut resume.progress,
+            timeout,
+            args.interim.map(Duration::from_secs),
+        )
+    })
+}
+
+/// Makes changes as one step, and records them in the audit log.
+fn audited(
+    node: &Node,
+    args: &Args,
+    step: &str,
+    changes: &[String],
+    steps: &mut Steps,
+    apply: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    args.audit.ensure_writable(node)?;
+    let result = steps.attempt(node, step, apply);
+    let entry = Entry {
+        operation: "high_availability".to_owned(),
+        duration: steps.elapsed(node),
+        ..Entry::for_cluster(&args.cluster_name, changes.to_vec())
+    };
+    args.audit.record_result(node, entry, result, &mut steps.warnings)
 }
 
 /// Fails unless all nodes support negative node affinity. An older manager would treat the nodes to avoid as the
@@ -121,19 +172,34 @@ fn ensure_negative_node_affinity_supported(node: &Node, args: &Args) -> anyhow::
     Ok(())
 }
 
-/// Runs all HA checks against the planned configuration.
-fn run_checks(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Finding>> {
+/// What the planned configuration needs, and whether it would work.
+struct Assessment {
+    checks: Vec<Finding>,
+    replication: replication::Plan,
+    data_loss: Option<String>,
+}
+
+/// Plans the replication, and runs all HA checks against the planned configuration.
+fn assess(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Assessment> {
     let facts = gather(node, COMMAND_TIMEOUT);
     let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name == args.cluster_name) else {
         let actual_name = facts.cluster.as_ref().map(|cluster| cluster.name.as_str()).unwrap_or_default();
         bail!("this node is in cluster {actual_name:?}, not in {:?}", args.cluster_name);
     };
+    let guests = recoverable::resources(node, cluster, &plan.after)?;
+    let replication = match args.replicate {
+        true => replication::plan(node, &guests, &args.replication_schedule)?,
+        false => replication::Plan::default(),
+    };
+    let (mut capacities, new_jobs) = (eligibility::capacities(&args.nodes), replication.new_jobs());
+    replication.update(node, &mut capacities)?;
     let subject = Subject {
         node,
         facts: &facts,
         cluster,
         config: &plan.after,
-        capacities: eligibility::capacities(&args.nodes),
+        capacities,
+        planned_jobs: &new_jobs,
         timeout: COMMAND_TIMEOUT,
     };
     let selection = Selection::ignoring(&args.ignore);
@@ -146,7 +212,16 @@ fn run_checks(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Vec<Findi
         findings.extend(selection.run(CLUSTER_CHECKS, unchecked.as_slice()));
     }
     findings.extend(selection.run(CHECKS, &subject));
-    Ok(findings)
+    if args.replicate {
+        findings
+            .push(selection.evaluate(&REPLICATION_CHECK, Finding::failed_if_any(&replication.problems, "")));
+    }
+    let data_loss = if replication.problems.is_empty() {
+        replication::data_loss(node, &guests, &new_jobs)?
+    } else {
+        None
+    };
+    Ok(Assessment { checks: findings, replication, data_loss })
 }
 
 fn diffs(before: &Config, after: &Config) -> Vec<Diff> {

@@ -10,8 +10,10 @@ use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, NODE, REQUIRES_ROOT, TIMEOUT_RANGE};
 use module_support::steps::Timing;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::first_copy::Measurement;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -33,6 +35,17 @@ pub struct Args {
     /// What happens to the resources of a node that is shut down or rebooted (C(datacenter.cfg)).
     #[option(choices = ["freeze", "failover", "conditional", "migrate"])]
     pub shutdown_policy: Option<String>,
+    /// Whether each HA guest on local ZFS gets a replication job to every node on which HA may start it. This includes
+    /// resources that are not in O(resources). The module waits for the first copy before it changes the HA configuration.
+    /// Existing jobs are kept as they are.
+    #[option(default = false, version_added = "1.3.0")]
+    pub replicate: bool,
+    /// The schedule of new replication jobs, as a calendar event.
+    #[option(default = "*/15", version_added = "1.3.0")]
+    pub replication_schedule: String,
+    /// The rate limit of new replication jobs, in megabytes per second. By default there is none.
+    #[option(range = 1..=1_000_000, version_added = "1.3.0")]
+    pub replication_rate: Option<u32>,
     /// All nodes with their facts, which show whether each node was reachable and what capacity it has for guests.
     #[option(options = &NODE, default = [], max_items = limits::NODES)]
     pub nodes: Vec<DesiredNode>,
@@ -45,13 +58,29 @@ pub struct Args {
     pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
-    /// Timeout in seconds for all changes. Each change takes one or two seconds.
+    /// Timeout in seconds for all changes. Each change takes one or two seconds. The first copy of a guest may take
+    /// longer, but not go without progress for this long.
     #[option(default = 300, range = TIMEOUT_RANGE)]
     pub timeout: u64,
+    /// Seconds after which an interim result is returned. The action plugin shows it as progress.
+    #[option(internal, range = TIMEOUT_RANGE)]
+    pub interim: Option<u64>,
+    /// The state returned by the previous interim result.
+    #[option(internal, kind = Dict)]
+    pub resume: Option<Resume>,
+}
+
+/// State that lets the next call continue to wait for replication.
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub struct Resume {
+    /// The replication steps of the first call.
+    pub did: Vec<String>,
+    /// The progress so far.
+    pub progress: Measurement,
 }
 
 /// The module's result.
-#[derive(Returns)]
+#[derive(Default, Returns)]
 #[result(shared = Timing)]
 pub struct Output {
     /// The changes that were made, or would be made in check mode, one per line.
@@ -68,6 +97,13 @@ pub struct Output {
     /// The problems that prevent HA from working, each with its remedy.
     #[result(sample = [])]
     pub refusals: Vec<String>,
+    /// How much data a failover can lose, according to the longest interval of a replication job.
+    #[result(returned = "if an HA guest is replicated", version_added = "1.3.0")]
+    #[result(sample = "a failover can lose 15 minutes of data, plus the duration of one replication run")]
+    pub data_loss: Option<String>,
+    /// The value of O(resume) for the next call.
+    #[result(internal, kind = Dict, returned = "in an interim result")]
+    pub resume: Option<Resume>,
 }
 
 const RULE: &[Opt] = &[

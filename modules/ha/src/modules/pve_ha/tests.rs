@@ -227,3 +227,5 @@ fn negative_node_affinity_is_refused_on_an_older_manager() {
     assert_eq!(call()["did"][1], "add rule away: vm:100 preferably not on pve2");
     assert_eq!(call()["changed"], false);
 }
+
+mod replication;

@@ -13,7 +13,7 @@ pub struct Args {
     /// command.
     #[option(default = false)]
     pub link_latency: bool,
-    /// Whether to gather RV(info.storages) and RV(info.stale_replicas), which takes a second or more.
+    /// Whether to gather RV(info.storages), RV(info.stale_replicas) and RV(info.zfs_problems), which takes a second or more.
     #[option(default = false)]
     pub storages: bool,
     /// Timeout for each command, in seconds. On a healthy node, a command takes a few hundredths of a second. A command

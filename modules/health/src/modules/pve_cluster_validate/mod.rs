@@ -93,7 +93,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
     let WaitResult { mut inspection, attempts, is_unverified } = result?;
     // /etc/pve may have been mounted in the meantime.
     if checks_storages && let Some(states) = storages.or_else(test_storages) {
-        validate::add_storages(&expected, &mut inspection, states);
+        validate::add_storages(node, &expected, &mut inspection, states);
     }
     if checks_backups {
         validate::add_backups(node, &expected, &mut inspection);

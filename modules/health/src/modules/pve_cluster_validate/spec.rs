@@ -52,7 +52,7 @@ pub struct Args {
     /// few seconds.
     #[option(default = false, aliases = &["backups"])]
     pub check_backups: bool,
-    /// Whether to report the enabled storages that this node cannot use. This runs once, and takes up to 20 seconds if
+    /// Whether to report unhealthy ZFS pools, and the storages that this node cannot use. This runs once, and takes up to 20 seconds if
     /// a storage does not respond. It activates the storages as C(pvestatd) does, even in check mode.
     #[option(default = false, aliases = &["storages"])]
     pub check_storages: bool,

@@ -98,7 +98,7 @@ fn only_a_recent_status_of_this_node_saves_the_test() {
 fn storage_on_ceph_is_not_blamed_for_an_outage_of_ceph() {
     let fake = member_with_storages("rbd: vm\n\tpool vm\n", "");
     let states = test_storages(&fake.node(), &expected(&ALL_NODES)).unwrap().unwrap();
-    let status = |is_ceph_down| states.evaluate("", is_ceph_down).unwrap().status;
+    let status = |is_ceph_down| states.evaluate("", is_ceph_down, false).unwrap().status;
     assert_eq!((status(false), status(true)), (Status::Failed, Status::Skipped));
 }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The IDs of the checks that can be ignored.
-pub(crate) const IGNORABLE: [&str; 11] = [
+pub(crate) const IGNORABLE: [&str; 12] = [
     "quorum-forecast",
     "maintenance-forecast",
     "ceph-forecast",
@@ -24,6 +24,7 @@ pub(crate) const IGNORABLE: [&str; 11] = [
     "tasks-running",
     "pending-network",
     "guest-off",
+    "zfs-forecast",
 ];
 
 /// Validated module arguments.

@@ -14,9 +14,9 @@ fn restored(zfs_on_pve2: String) -> Fake {
     restored_with([REPLICA_DATASETS, &zfs_on_pve2, &zfs_on_pve2])
 }
 
-/// Answers `zfs list` on pve1, pve2 and pve3.
+/// Answers `zfs list` on pve1, pve2 and pve3. The listings omit the columns for the sizes.
 fn with_zfs(fake: &Fake, listings: [&str; 3]) {
-    let listings = listings.map(str::to_owned);
+    let listings = listings.map(|listing| listing.replace('\n', "\t0\t0\t0\n"));
     fake.write("/etc/pve/storage.cfg", "zfspool: first\n\tpool tank\n\nzfspool: second\n\tpool other\n");
     fake.on(move |_, cmd| {
         let line = Some(cmd.line()).filter(|line| line.contains("zfs list "))?;

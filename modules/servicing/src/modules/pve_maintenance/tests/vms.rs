@@ -184,7 +184,8 @@ fn incoming_replication_is_awaited() {
 
 #[test]
 fn old_replica_is_no_obstacle_but_a_leftover_cloud_init_drive_is() {
-    for (listing, is_refused) in [("tank\t9\t1\n", false), ("tank/vm-201-cloudinit\t9\t2\n", true)] {
+    for (dataset, is_refused) in [("vm-201-disk-0", false), ("vm-201-cloudinit", true)] {
+        let listing = fake::zfs::datasets("unreplicated").replace("vm-100-disk-0", dataset);
         let fake = member_with_vms(&["scsi0: data:vm-201-disk-0\nide2: data:vm-201-cloudinit,media=cdrom\n"]);
         fake.write("/etc/pve/storage.cfg", "zfspool: data\n\tpool tank\n");
         fake.write(JOBS, "local: 201-0\n\ttarget pve2\n");
@@ -193,7 +194,7 @@ fn old_replica_is_no_obstacle_but_a_leftover_cloud_init_drive_is() {
             r#"{"201":{"local/pve2":{"last_sync":7,"fail_count":1,"error":"exit code 255"}}}"#,
         );
         fake.on(move |_, cmd| {
-            let output = Output { code: Some(0), stdout: listing.to_owned(), stderr: String::new() };
+            let output = Output { code: Some(0), stdout: listing.clone(), stderr: String::new() };
             cmd.line().contains(" zfs list ").then_some(Ok(output))
         });
         let message = call(&fake, args("present"))["msg"].to_string();

@@ -1,0 +1,88 @@
+//! Scenario for zfs.yml and the ZFS checks on a virtual machine with real OpenZFS. With `SDDC_PVE_REWRITE=1`, it also
+//! records the output that the unit tests replay.
+
+use std::{env, fs};
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use super::Scenario;
+use super::ceph::disk;
+use super::context::{ScenarioContext, ensure_eq, ensure_failed};
+use super::examples::public_examples;
+use super::play::Play;
+use super::recommended_commands::typed_by;
+use crate::lab::{Machine, Node};
+use lab_nodes::image::Kind;
+
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "zfs",
+    description: "zfs.yml creates and imports a real pool, and check.yml reports it when it is degraded, full or suspended",
+    run: pool,
+}];
+
+/// The directory of the recordings.
+const RECORDINGS: &str = "modules/base/fake/zfs";
+
+fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let node = Node::first(1)[0];
+    let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), Kind::ZfsVirtualMachine, 5)?;
+    let inventory = machine.inventory()?;
+    let play = |playbook: &str, label: &str, variables: &Value| {
+        ctx.play(playbook, label).inventory(inventory.clone()).args(["-e", &variables.to_string()])
+    };
+    let script = fs::read_to_string(ctx.project.path("lab/proof/zfs/states.sh"))?;
+    machine.sh(&format!("cat >/root/states.sh <<'END'\n{script}END\n"))?;
+    let stage = |functions: &str| machine.sh(&format!("bash -c '. /root/states.sh; {functions}'"));
+    let (none, desired) =
+        (json!({}), json!({"pve_zfs_disks": {node.name(): [disk(node, 1), disk(node, 2)]}}));
+    play("site.yml", "form", &none).succeed()?;
+
+    machine.sh("echo data | dd of=/dev/vdc status=none")?;
+    let refused = play("zfs.yml", "not-empty", &desired).args(["--check"]).run()?;
+    ensure_failed(&refused, &["disk2 is not empty", &format!("- {}", disk(node, 3))])?;
+    machine.sh("dd if=/dev/zero of=/dev/vdc count=1 status=none")?;
+    play("zfs.yml", "create", &desired).succeed()?;
+    let state = machine.sh("zpool status tank; cat /etc/pve/storage.cfg")?;
+    ensure!(state.contains("mirror-0") && state.contains("zfspool: tank"), "{state}");
+    ensure_eq(
+        "changes in the second run",
+        &Vec::new(),
+        &play("zfs.yml", "again", &desired).succeed()?.changed,
+    )?;
+
+    // The module's example describes the same pool.
+    let example = public_examples(ctx)?["pve_zfs"]
+        .replace("---", "")
+        .replace("ata-Maker_Disk_S", "virtio-pve1-disk")
+        .replace('\n', "\n    ");
+    let playbook = ctx.dir().join("example.yml");
+    fs::write(&playbook, format!("- hosts: all\n  gather_facts: false\n  tasks:\n    {example}"))?;
+    let run = Play::new(ctx.project, &playbook, playbook.with_extension("log"))
+        .inventory(inventory.clone())
+        .succeed()?;
+    ensure_eq("changes by the example", &Vec::new(), &run.changed)?;
+
+    stage("replicate; degrade")?;
+    ensure_failed(&play("check.yml", "degraded", &none).run()?, &["ZFS pool tank is DEGRADED", "disk2"])?;
+    stage("resilver; damage; fill")?;
+    ensure_failed(&play("check.yml", "full", &none).run()?, &["% full"])?;
+
+    stage("add_special_disks; forget_pool")?;
+    play("zfs.yml", "import", &desired).succeed()?;
+    machine.sh("test -s /tank/subvol-101-disk-0/file8")?;
+    typed_by(ctx, "zfs", |command| machine.sh(command))?;
+
+    stage("suspend")?;
+    ensure_failed(&play("check.yml", "suspended", &none).run()?, &["ZFS pool tank is SUSPENDED"])?;
+    ensure_failed(&play("zfs.yml", "suspended-zfs", &desired).run()?, &["pool tank is suspended"])?;
+    if env::var_os("SDDC_PVE_REWRITE").is_some() {
+        for name in machine.sh("ls /root/recorded")?.lines() {
+            fs::write(
+                ctx.project.path(RECORDINGS).join(name),
+                machine.sh(&format!("cat /root/recorded/{name}"))?,
+            )?;
+        }
+    }
+    Ok(())
+}

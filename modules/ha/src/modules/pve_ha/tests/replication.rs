@@ -1,0 +1,125 @@
+//! Tests of the replication jobs that `pve_ha` adds, with listings of real ZFS.
+
+use formats::replication::{self, JOBS, STATES};
+
+use super::*;
+
+const SYNCED: &str = r#""last_sync":4000000000"#;
+
+/// Returns pve1, whose VM 100 is on local ZFS. The other nodes list their datasets as in these recordings.
+fn cluster(on_pve2: &str, on_pve3: &str) -> Fake {
+    let (fake, _) = member();
+    fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n\nlvmthin: thin\n\tvgname pve\n");
+    fake.machine().put_guest(100, "qemu", "pve1", "scsi0: tank:vm-100-disk-0\n");
+    fake::zfs::replay_datasets(&fake, &[("pve1", "replicated"), ("pve2", on_pve2), ("pve3", on_pve3)]);
+    set_state(&fake, SYNCED);
+    fake.on(|machine, cmd| {
+        let mut output = Output { code: Some(0), ..Output::default() };
+        match &Vec::from_iter(cmd.args.iter().map(String::as_str))[..] {
+            [STATES] => output.stdout = machine.read(STATES),
+            ["schedule-now", _] => {
+                machine.write(STATES, machine.read(STATES).replace(r#""last_try":7"#, SYNCED))
+            }
+            [_, "pvesh", "create", "/cluster/replication", "--id", id, "--type", "local", options @ ..] => {
+                let settings = String::from_iter(
+                    options.chunks(2).map(|pair| format!("\t{} {}\n", &pair[0][2..], pair[1])),
+                );
+                machine.write(JOBS, format!("{}\nlocal: {id}\n{settings}", machine.read(JOBS)));
+            }
+            _ => return None,
+        }
+        Some(Ok(output))
+    });
+    fake
+}
+
+/// Gives the jobs to both other nodes this state.
+fn set_state(fake: &Fake, state: &str) {
+    fake.write(STATES, format!(r#"{{"100":{{"local/pve2":{{{state}}},"local/pve3":{{{state}}}}}}}"#));
+}
+
+fn replicate(fake: &Fake, extra: Value, check_mode: bool) -> Map<String, Value> {
+    let mut args = json!({"cluster_name": "oracle", "resources": ["vm:100"], "replicate": true});
+    args.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
+    fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args), check_mode)))
+}
+
+fn is_managed(fake: &Fake) -> bool {
+    fake.machine().read(crate::RESOURCES_FILE).contains("vm: 100")
+}
+
+#[test]
+fn missing_jobs_are_added_and_existing_ones_are_kept() {
+    let (fake, existing) = (cluster("replica", "healthy"), "local: 100-0\n\ttarget pve2\n\tcomment mine\n");
+    fake.write(JOBS, existing);
+    let before = state(&fake);
+    let preview = replicate(&fake, json!({}), true);
+    assert_unchanged(&fake, &before);
+    assert_eq!(
+        preview["did"],
+        json!(["add replication job 100-1, which copies 8.5 MB of vm:100 to pve3", "add vm:100"])
+    );
+    assert!(preview["data_loss"].as_str().unwrap().starts_with("a failover can lose 15 minutes of data"));
+    assert_eq!(replicate(&fake, json!({"replication_rate": 50}), false)["did"], preview["did"]);
+    assert_eq!(
+        fake.machine().read(JOBS),
+        format!("{existing}\nlocal: 100-1\n\ttarget pve3\n\tschedule */15\n\trate 50\n")
+    );
+    assert!(is_managed(&fake) && replicate(&fake, json!({}), false)["changed"] == false);
+}
+
+#[test]
+fn a_node_that_a_strict_rule_excludes_gets_no_job() {
+    let fake = cluster("healthy", "healthy");
+    let rule = json!({"name": "pair", "resources": ["vm:100"], "nodes": ["pve1", "pve3"], "strict": true});
+    replicate(&fake, json!({"rules": [rule]}), false);
+    let jobs = replication::jobs(fake.machine().read(JOBS).as_bytes());
+    assert_eq!(Vec::from_iter(jobs.iter().map(|job| job.target.as_str())), ["pve3"]);
+}
+
+#[test]
+fn ha_takes_over_only_after_the_first_copy() {
+    let fake = cluster("healthy", "healthy");
+    set_state(&fake, r#""pid":9,"last_try":7"#);
+    let interim = replicate(&fake, json!({"interim": 30}), false);
+    assert!(
+        interim["msg"]
+            .as_str()
+            .unwrap()
+            .starts_with("replication job 100-0 has copied 0.0 MB of 8.5 MB to pve2")
+    );
+    let stalled = replicate(&fake, json!({"resume": interim["resume"]}), false);
+    assert!(stalled["msg"].as_str().unwrap().contains("no progress for 300 s"), "{stalled:?}");
+    set_state(&fake, r#""fail_count":1,"last_try":7,"error":"out of space""#);
+    let failed = replicate(&fake, json!({"resume": interim["resume"]}), false);
+    assert!(
+        failed["msg"].as_str().unwrap().contains("failed (out of space)") && !is_managed(&fake),
+        "{failed:?}"
+    );
+    // A new run retries the failed jobs.
+    assert_eq!(
+        replicate(&fake, json!({}), false)["did"][0],
+        "wait for replication job 100-0 to copy vm:100 to pve2"
+    );
+    assert!(is_managed(&fake));
+}
+
+#[test]
+fn jobs_that_would_not_fit_or_would_overwrite_data_are_refused() {
+    for (on_pve2, extra_config, expected) in [
+        ("full", "", "in pool tank on pve2, which can spare only 0.0 MB"),
+        ("replica-written", "", "tank/vm-100-disk-0 on pve2 has data that vm:100 on pve1 lacks"),
+        ("unreplicated", "", "tank/vm-100-disk-0 on pve2 has data that vm:100 on pve1 lacks"),
+        ("healthy", "unused0: thin:vm-100-disk-1\n", "because unused0 is on thin"),
+    ] {
+        let fake = cluster(on_pve2, "healthy");
+        fake.machine().put_guest(100, "qemu", "pve1", &format!("scsi0: tank:vm-100-disk-0\n{extra_config}"));
+        let before = state(&fake);
+        let result = replicate(&fake, json!({}), false);
+        assert!(
+            result.contains_key("failed") && result["msg"].as_str().unwrap().contains(expected),
+            "{result:?}"
+        );
+        assert_unchanged(&fake, &before);
+    }
+}

@@ -1,0 +1,150 @@
+//! Checks the health of this node's ZFS pools, including the root pool.
+
+use formats::check::Check;
+use formats::finding::Finding;
+use tools::zpool::{FULL_PERCENT, Pool};
+
+type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
+
+/// The usage in per cent from which a pool causes a warning.
+const NEARLY_FULL_PERCENT: u64 = 85;
+
+/// The checks, in the order of the report.
+pub(super) const CHECKS: &[Check<CheckFn>] = &[
+    Check::error(
+        "zfs-pools",
+        "Every imported ZFS pool and each of its disks is online. The ZFS checks run only on nodes with a pool, for alerts \
+         and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
+         report, and a warning otherwise.",
+        "Reconnect or replace the disk. See [A pool is not healthy](zfs.md#a-pool-is-not-healthy).",
+        states,
+    ),
+    Check::error(
+        "zfs-errors",
+        "No ZFS pool has damaged data. Errors of a disk that ZFS has repaired are a warning.",
+        "Restore the files that `zpool status -v` lists. Check or replace the disk, then run `zpool clear POOL`.",
+        errors,
+    ),
+    Check::warning(
+        "zfs-resilver",
+        "No ZFS pool is resilvering. Until a resilver has finished, the pool has less redundancy.",
+        "Wait. `zpool status` shows the progress.",
+        |subject| {
+            let hint = "wait until it has finished: \"zpool status\" shows the progress";
+            subject.if_inspected(Finding::failed_if_any(&subject.problems(Pool::resilver), hint))
+        },
+    ),
+    Check::error(
+        "zfs-space",
+        "Less than 95% of each ZFS pool is used or reserved. From 85%, the check warns.",
+        "Delete snapshots or disks that are no longer needed, move guests to another storage, or extend the pool.",
+        space,
+    ),
+];
+
+/// The input to the checks.
+pub(super) struct Subject<'a> {
+    pub(super) pools: &'a [Pool],
+    /// The text with which a finding starts.
+    pub(super) location: String,
+}
+
+impl Subject<'_> {
+    fn problems(&self, describe: impl Fn(&Pool) -> Option<String>) -> Vec<String> {
+        let mut problems = Vec::from_iter(self.pools.iter().filter_map(describe));
+        if let Some(first) = problems.first_mut() {
+            first.insert_str(0, &self.location);
+        }
+        problems
+    }
+
+    /// Returns the finding, unless a suspended pool has kept ZFS from being asked for details.
+    fn if_inspected(&self, finding: anyhow::Result<Finding>) -> anyhow::Result<Finding> {
+        if self.pools.iter().any(Pool::is_suspended) {
+            Finding::skipped("a ZFS pool is suspended")
+        } else {
+            finding
+        }
+    }
+
+    /// Returns an error if `serious` describes a pool, and otherwise a warning if `minor` does.
+    fn graded(
+        &self,
+        serious: impl Fn(&Pool) -> Option<String>,
+        minor: impl Fn(&Pool) -> Option<String>,
+        hint: &str,
+    ) -> anyhow::Result<Finding> {
+        let problems = self.problems(|pool| serious(pool).or_else(|| minor(pool)));
+        self.if_inspected(match problems.is_empty() || !self.problems(serious).is_empty() {
+            true => Finding::failed_if_any(&problems, hint),
+            false => Finding::warned(problems.join("; "), hint),
+        })
+    }
+}
+
+fn states(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let problems = subject.problems(Pool::state_problem);
+    if problems.is_empty() {
+        let describe =
+            |pool: &Pool| format!("{} is {}% full", pool.name, pool.used_percent.unwrap_or_default());
+        return Finding::passed(Vec::from_iter(subject.pools.iter().map(describe)).join(", "));
+    }
+    let hint = match subject.pools.iter().find(|pool| pool.is_suspended()) {
+        Some(pool) => format!("reconnect its disks and run \"zpool clear {}\", or reset the node", pool.name),
+        None => "reconnect or replace the disk: \"zpool status\" shows the details".to_owned(),
+    };
+    Finding::failed(problems.join("; "), hint)
+}
+
+fn errors(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let hint = "restore any files that \"zpool status -v\" lists, check or replace the disk, and then run \"zpool clear POOL\"";
+    subject.graded(Pool::data_errors, Pool::disk_errors, hint)
+}
+
+fn space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let hint = "delete snapshots or disks that are no longer needed, move guests to another storage, or extend the pool";
+    subject.graded(|pool| pool.usage_from(FULL_PERCENT), |pool| pool.usage_from(NEARLY_FULL_PERCENT), hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+    use formats::check::Selection;
+
+    use super::*;
+
+    #[test]
+    fn each_recorded_fault_has_its_own_finding() {
+        for (state, expected) in [
+            ("healthy", &[][..]),
+            (
+                "degraded",
+                &["[ERROR zfs-pools] ZFS pool tank is DEGRADED: /dev/disk/by-id/virtio-pve1-disk2-part1 is "],
+            ),
+            ("resilvering", &["[WARNING zfs-resilver] ZFS pool tank is resilvering ("]),
+            (
+                "repaired",
+                &[
+                    "[WARNING zfs-errors] in ZFS pool tank, /dev/disk/by-id/virtio-pve1-disk1-part1 had 0 read",
+                ],
+            ),
+            ("damaged", &["[ERROR zfs-errors] ZFS pool tank reports 1 data errors ("]),
+            ("nearly-full", &["[WARNING zfs-space] ZFS pool tank is 9"]),
+            ("full", &["[ERROR zfs-space] ZFS pool tank is "]),
+            ("suspended", &["[ERROR zfs-pools] ZFS pool tank is SUSPENDED (reconnect its disks"]),
+        ] {
+            let fake = Fake::standalone("pve1", "10.88.0.11");
+            fake::zfs::replay(&fake, state);
+            let subject =
+                Subject { pools: &tools::zpool::health(&fake.node()).unwrap(), location: String::new() };
+            let findings = Selection::default().run(CHECKS, &subject);
+            let lines =
+                Vec::from_iter(findings.iter().filter(|finding| finding.is_unmet()).map(Finding::line));
+            assert_eq!(lines.len(), expected.len(), "{state}: {lines:?}");
+            assert!(
+                lines.iter().zip(expected).all(|(line, start)| line.starts_with(start)),
+                "{state}: {lines:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Local ZFS: creates or imports a node's pool and adds its storage, and starts the guests of a lost node from their
+//! replicas. Nothing in this crate destroys a pool or a dataset.
+
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
+mod failover;
+mod layout;
+pub mod modules;
+mod pool;
+mod storage;

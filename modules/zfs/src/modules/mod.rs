@@ -1,0 +1,9 @@
+//! The Ansible modules in this crate, each in its own directory.
+
+use ansible_module::AnyModule;
+
+pub mod pve_failover;
+pub mod pve_zfs;
+
+/// The modules included in the `pve` binary, which runs on nodes.
+pub static ON_NODES: &[&dyn AnyModule<host::Node>] = &[&pve_zfs::MODULE, &pve_failover::MODULE];

@@ -1,0 +1,84 @@
+//! The options, return values and documentation of `pve_failover`.
+
+#![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
+
+use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
+use module_support::audit::AuditPolicy;
+use module_support::limits;
+use module_support::shared_spec::{AUDIT, REQUIRES_ROOT, TIMEOUT_RANGE};
+use module_support::steps::Timing;
+use serde::Deserialize;
+
+/// The validated module arguments.
+#[derive(Clone, Deserialize, Options)]
+pub struct Args {
+    /// The names of the lost members. Each is either powered off, or was reinstalled and has lost the disks of guests.
+    #[option(max_items = limits::NODES)]
+    pub nodes: Vec<String>,
+    /// The IDs of the guests to start from their newest replica. Everything that a guest wrote after that replica is lost.
+    /// Without guests, the module only reports.
+    #[option(default = [], max_items = limits::GUESTS)]
+    pub guests: Vec<String>,
+    /// The playbook's operation. V(remove) has verified that the nodes are powered off, and makes the module delete the
+    /// guests' jobs to them. V(reinstate), in check mode, predicts the result before the nodes have joined.
+    #[option(internal)]
+    pub during: Option<During>,
+    #[option(like = AUDIT)]
+    pub audit: AuditPolicy,
+    /// Timeout in seconds for starting one guest.
+    #[option(default = 300, range = TIMEOUT_RANGE)]
+    pub timeout: u64,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Choices, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum During {
+    Remove,
+    Reinstate,
+}
+
+/// The module's result.
+#[derive(Default, Returns)]
+#[result(shared = Timing)]
+pub struct Output {
+    /// One line for each replicated guest of the nodes that HA does not manage, with its newest replica and that replica's age.
+    #[result(sample = ["VM 101 has its newest replica on node2 from 2026-11-22T15:00:01Z (9 minutes old)"])]
+    pub replicas: Vec<String>,
+    /// The changes that were made, or would be made in check mode.
+    #[result(sample = ["start VM 101 on node2"])]
+    pub did: Vec<String>,
+}
+
+/// The module specification.
+pub static SPEC: Spec = Spec {
+    options: Args::OPTIONS,
+    supports_check_mode: true,
+    check_mode_details: &["Compares the replicas, and reports which guests would be started."],
+    examples: EXAMPLES,
+    notes: &[
+        "Run the module on one of the remaining members.",
+        "A guest is refused unless ZFS shows that one replica has all its disks, and all the data of the other copies.",
+        "An offline node must not respond at its addresses. A node that is only cut off from the network still runs its \
+         guests, and the module cannot detect this, so make sure that the node is powered off.",
+        "When the node returns, replication overwrites its copy of the guest's disks.",
+    ],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_ha", "Recovers guests automatically.")],
+    requirements: &[REQUIRES_ROOT],
+    version_added: "1.3.0",
+    ..Spec::new(
+        "pve_failover",
+        "Start the replicated guests of a lost Proxmox VE node on other nodes",
+        &[
+            "Names the replicated guests of a lost node that HA does not manage, with the newest replica of each and its age.",
+            "On request, moves a guest's configuration to the node with that replica, and starts the guest there.",
+        ],
+    )
+}
+.strip_docs();
+
+const EXAMPLES: &str = r"- name: Start guest 101 from its newest replica, because node3 has failed
+  sddc.pve.pve_failover:
+    nodes: [node3]
+    guests: [101]
+  run_once: true
+";

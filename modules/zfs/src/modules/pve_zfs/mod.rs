@@ -1,0 +1,160 @@
+//! `pve_zfs`: gives a node a ZFS pool, and adds the node to the pool's storage.
+
+pub mod spec;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ansible_module::{Failure, Module, ModuleResult, Outcome};
+use anyhow::{Context, ensure};
+use formats::disk::Disk;
+use host::{Deadline, Node};
+use module_support::audit::Entry;
+use module_support::disk_lists;
+use module_support::steps::Steps;
+use serde_json::Value;
+use tools::{disks, names};
+
+use crate::pool::{self, Action};
+use crate::{layout, storage};
+use spec::{Args, Output, State};
+
+/// The module's specification and entry point.
+pub static MODULE: Module<Node, Output> =
+    Module { spec: &spec::SPEC, run: |node, call| module_support::requirements::on_proxmox(node, call, run) };
+
+/// Runs the module with validated arguments.
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
+    [&args.pool].into_iter().chain(&args.storage).try_for_each(|name| layout::ensure_valid_name(name))?;
+    names::ensure_root(node)?;
+    Steps::record(node, |steps| set_up(node, &args, check_mode, steps))
+}
+
+fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> ModuleResult<Output> {
+    let (own_name, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
+    let (name, is_import) = (args.pool.as_str(), args.state == State::Imported);
+    let mut listed_elsewhere = inventory_disks(args)?;
+    let listed = listed_elsewhere.remove(own_name.as_str()).unwrap_or_else(|| args.disks.clone());
+    let listed = if is_import { &[] } else { &listed[..] };
+    let (raid, ashift) = (args.raid.as_deref(), args.ashift);
+    let pool = pool::Request { own_name: &own_name, name, listed, listed_elsewhere, raid, ashift, timeout };
+    let storage = storage::Request { own_name: &own_name, pool: name, id: args.storage.as_deref() };
+    let all_disks = match is_import {
+        true => Vec::new(),
+        false => steps.attempt(node, "list the disks", || disks::list(node, &own_name, timeout))?,
+    };
+    let candidates = if is_import { Vec::new() } else { disks::candidates(&own_name, &all_disks) };
+    let planned = plan(node, &pool, (!is_import).then_some(&storage), &all_disks, &mut steps.warnings);
+    let (action, did) = match planned {
+        Ok(planned) => planned,
+        Err(error) => {
+            let refusals =
+                Vec::from_iter(format!("{error:#}").lines().map(|line| format!("{own_name}: {line}")));
+            let msg = format!("nothing was changed: pool {name} cannot be set up\n{}", refusals.join("\n"));
+            if is_import && !args.fail_on_refuse {
+                steps.warnings.extend(
+                    refusals.iter().map(|refusal| format!("pool {name} is not imported on {refusal}")),
+                );
+            }
+            let output = Output { candidates, refusals, ..Output::default() };
+            return match args.fail_on_refuse {
+                true => Err(Failure::new(msg).returning(output)),
+                false => Ok(Outcome::unchanged(msg).returning(output)),
+            };
+        }
+    };
+    let has_pool = !matches!(action, Action::Skip);
+    if is_import && !has_pool {
+        steps.warnings.push(format!(
+            "{own_name} has no pool {name} to import: connect its disks, or create it with sddc.pve.zfs"
+        ));
+    }
+    if !did.is_empty() && !check_mode {
+        ensure_writable(node, args)?;
+        let result = steps.attempt(node, "apply the changes", || {
+            pool.apply(node, &action)?;
+            if is_import { Ok(()) } else { storage.apply(node, Deadline::after(node, timeout)) }
+        });
+        let cluster = observe::own_cluster_name(node).unwrap_or_default();
+        let entry = Entry {
+            operation: "zfs".to_owned(),
+            duration: steps.elapsed(node),
+            ..Entry::for_cluster(&cluster, did.clone())
+        };
+        args.audit.record_result(node, entry, result, &mut steps.warnings)?;
+    }
+    let msg = match (did.is_empty(), has_pool) {
+        (false, _) => format!("{own_name}: {}", did.join(", then ")),
+        (true, true) => format!("{own_name} has pool {name}"),
+        (true, false) => format!("{own_name} has no pool {name}"),
+    };
+    Ok(Outcome::new(!did.is_empty(), msg).returning(Output {
+        did,
+        has_pool,
+        candidates,
+        refusals: Vec::new(),
+    }))
+}
+
+fn ensure_writable(node: &Node, args: &Args) -> anyhow::Result<()> {
+    let has_quorum = args.state == State::Imported
+        || observe::shared_conf(node)?.is_none()
+        || observe::is_pmxcfs_quorate(node)?;
+    ensure!(
+        has_quorum,
+        "nothing was changed, because the cluster has no quorum: run sddc.pve.recover to find the cause"
+    );
+    args.audit.ensure_writable(node)
+}
+
+/// Returns what happens to the pool, and the descriptions of all changes.
+fn plan(
+    node: &Node,
+    pool: &pool::Request<'_>,
+    storage: Option<&storage::Request<'_>>,
+    all_disks: &[Disk],
+    warnings: &mut Vec<String>,
+) -> anyhow::Result<(Action, Vec<String>)> {
+    let action = pool.plan(node, all_disks)?;
+    let (mut did, mut notes) = (Vec::from_iter(pool.describe(&action)), Vec::new());
+    if let Action::Adopt(existing) | Action::Import(existing) = &action {
+        notes = pool.differences(node, existing, all_disks);
+    }
+    if let Some(storage) = storage.filter(|_| !matches!(action, Action::Skip)) {
+        let plan = storage.plan(node, |dataset| match action {
+            Action::Adopt(_) => storage::exists(node, dataset),
+            _ => Ok(matches!(action, Action::Import(_))),
+        })?;
+        did.extend(plan.descriptions());
+        notes.extend(plan.is_disabled.then(|| {
+            format!(
+                "storage {0} is disabled and stays so: to enable it, run \"pvesm set {0} --disable 0\"",
+                plan.id
+            )
+        }));
+    }
+    warnings.extend(notes.iter().map(|note| format!("{}: {note}", pool.own_name)));
+    Ok((action, did))
+}
+
+/// Returns the disks that the inventory lists for each node.
+fn inventory_disks(args: &Args) -> anyhow::Result<BTreeMap<&str, Vec<String>>> {
+    let (Some(values), Some(hosts)) = (&args.inventory_disks, &args.hosts) else {
+        return Ok(BTreeMap::new());
+    };
+    let nodes = Vec::from_iter(hosts.iter().map(|(name, host)| (name.as_str(), Some(host.as_str()))));
+    disk_lists::ensure_known_nodes("pve_zfs_disks", values, &nodes)?;
+    let path = |value: &Value| {
+        let path = value.as_str().map(str::to_owned);
+        path.with_context(|| {
+            format!("pve_zfs_disks contains {value}: list each disk by its path in /dev/disk/by-id")
+        })
+    };
+    let paths = |(name, host)| {
+        Ok((name, disk_lists::of_node(values, name, host).iter().map(path).collect::<anyhow::Result<_>>()?))
+    };
+    nodes.into_iter().map(paths).collect()
+}
+
+#[cfg(test)]
+mod tests;
