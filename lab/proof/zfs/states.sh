@@ -24,7 +24,7 @@ write_to_guests() {
 
 await_volume() { udevadm wait --timeout=120 /dev/zvol/tank/vm-100-disk-0; }
 
-# A thick VM disk and a container's volume are sent and received with the commands of Proxmox VE's ZFS plugin.
+# A thick VM disk and a container's volume are sent and received as in a replication job.
 replicate() {
     local guests='tank/vm-100-disk-0 tank/subvol-101-disk-0' snapshot=__replicate_100-0_1700000000__ name
     record healthy

@@ -28,7 +28,7 @@ pub struct Measurement {
     time: u64,
 }
 
-/// Retries the jobs whose first run has failed, since the user has probably fixed the cause.
+/// Retries the jobs that have failed, since the user has probably fixed the cause.
 pub(crate) fn retry_failed(node: &Node, copies: &[FirstCopy]) -> anyhow::Result<()> {
     for (copy, _) in pending(node, copies)?.iter().filter(|(_, state)| has_failed(state)) {
         replicas::schedule_now(node, &copy.source, &copy.job)?;
@@ -52,7 +52,8 @@ pub(crate) fn wait(
             for (FirstCopy { job, source, .. }, state) in &unfinished {
                 ensure!(
                     !has_failed(state),
-                    "replication job {} from {source} to {} failed ({}), so HA was not changed: fix the cause and run this again",
+                    "replication job {0} to {1} failed, so no guest was added to HA: fix the cause that /var/log/pve/replicate/{0} on \
+                     {source} shows, and run this again. The job's last error was: {2}",
                     job.id,
                     job.target,
                     state.error.trim().replace('\n', " | ")
@@ -70,7 +71,7 @@ pub(crate) fn wait(
         }
         ensure!(
             unix_seconds(node) < last.time + stall_timeout.as_secs(),
-            "replication made no progress for {} s, so HA was not changed ({description}): see \"pvesr status\" on the guest's \
+            "replication made no progress for {} s, so no guest was added to HA ({description}): see \"pvesr status\" on the guest's \
              node, and run this again to keep waiting",
             stall_timeout.as_secs()
         );
@@ -93,7 +94,7 @@ fn pending<'c>(node: &Node, copies: &'c [FirstCopy]) -> anyhow::Result<Vec<(&'c 
             entry.insert(replicas::states_on(node, &copy.source)?);
         }
         let state = states[&copy.source].for_job(&copy.job);
-        pending.extend((state.last_sync == 0).then_some((copy, state)));
+        pending.extend((!state.is_successful()).then_some((copy, state)));
     }
     Ok(pending)
 }

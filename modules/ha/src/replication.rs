@@ -18,7 +18,7 @@ use tools::zfs::{self, Datasets};
 
 use super::recoverable::RecoverableResource;
 
-/// A job that has yet to finish its first run on the guest's current node.
+/// A job that has yet to finish its first run on the guest's current node, or its first since it failed.
 #[derive(Clone, Debug)]
 pub(crate) struct FirstCopy {
     /// The job, with the node that it writes to as its target.
@@ -94,7 +94,7 @@ pub(crate) fn plan(node: &Node, guests: &[RecoverableResource<'_>], schedule: &s
                     entry.insert(replicas::states_on(node, source)?);
                 }
                 let state = states[source.as_str()].for_job(&job);
-                if job.is_enabled && state.last_sync == 0 {
+                if job.is_enabled && !state.is_successful() {
                     let description =
                         format!("wait for replication job {} to copy {sid} to {target}", job.id);
                     plan.copies.push(copy(job, description, false));

@@ -87,6 +87,11 @@ pub struct State {
 }
 
 impl State {
+    /// Returns whether the job has succeeded on this node, and has not failed since.
+    pub fn is_successful(&self) -> bool {
+        self.last_sync > 0 && self.fail_count == 0
+    }
+
     /// Returns whether the last one or two runs failed because SSH could not reach the target, for example during a
     /// reboot. The job is retried five minutes later.
     pub fn was_target_briefly_unreachable(&self) -> bool {
@@ -119,10 +124,13 @@ impl States {
     /// Returns the state of a job, or the default state if none is recorded.
     pub fn for_job(&self, job: &Job) -> State {
         let guest_states = self.0.get(&job.vmid.to_string());
-        guest_states
-            .and_then(|states| states.get(&format!("local/{}", job.target)))
-            .cloned()
-            .unwrap_or_default()
+        let state = guest_states.and_then(|states| states.get(&format!("local/{}", job.target)));
+        let mut state = state.cloned().unwrap_or_default();
+        // A run records its success before it cleans up, and resets the count only afterwards (`record_sync_end`).
+        if state.last_try > 0 && state.last_sync == state.last_try {
+            state.fail_count = 0;
+        }
+        state
     }
 }
 
@@ -141,6 +149,17 @@ mod tests {
             [true, false, true, false]
         );
         assert_eq!((job_to(&jobs, 100, "pve1"), jobs.len()), (None, 4));
+    }
+
+    #[test]
+    fn a_run_that_is_only_cleaning_up_has_succeeded() {
+        for (last_try, is_successful) in [(17, true), (18, false), (0, false)] {
+            let text = format!(
+                r#"{{"100":{{"local/pve2":{{"last_sync":17,"last_try":{last_try},"fail_count":1}}}}}}"#
+            );
+            let state = States::parse(&text).unwrap().for_job(&jobs(b"local: 100-0\n\ttarget pve2\n")[0]);
+            assert_eq!(state.is_successful(), is_successful, "{last_try}");
+        }
     }
 
     #[test]

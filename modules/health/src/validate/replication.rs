@@ -43,8 +43,7 @@ fn compare_with_targets(node: &Node, own_name: &str, local_jobs: &mut [Replica])
         (observe::all_guests(node)?.remove(own_name), BTreeMap::new(), Notes::new());
     for Replica { job, state, is_running } in local_jobs {
         let guest = own_guests.iter().flatten().find(|guest| guest.vmid == job.vmid);
-        let is_settled =
-            state.last_sync > 0 && state.fail_count == 0 && !*is_running && online.contains(&job.target);
+        let is_settled = state.is_successful() && !*is_running && online.contains(&job.target);
         let Some(guest) = guest.filter(|_| is_settled) else { continue };
         let config = guests::config(node, own_name, Kind::from_vmlist(&guest.kind), job.vmid)?;
         for name in zfs::replicated_datasets(&storages, job.vmid, &config) {

@@ -71,14 +71,6 @@ fn check_and_apply(
         let message = format!("nothing was changed: HA would not work\n{}", refusals.join("\n"));
         return Err(Failure::new(message).returning(Output { checks, refusals, ..Output::default() }));
     }
-    let mut resume = args.resume.clone().unwrap_or_else(|| Resume {
-        did: replication.copies.iter().map(|copy| copy.description.clone()).collect(),
-        ..Resume::default()
-    });
-    if !check_mode && let Some(progress) = replicate(node, args, &replication, &mut resume, steps)? {
-        return Ok(Outcome::changed(progress).returning(Output { resume: Some(resume), ..Output::default() }));
-    }
-    let ha_changes = Vec::from_iter(plan.steps.iter().map(|step| step.description.clone()));
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
     let disabled = plan.after.rules.iter().filter(|rule| !rule.is_enabled());
@@ -88,13 +80,32 @@ fn check_and_apply(
             rule.id, rule.kind, rule.id
         ));
     }
-    if !plan.steps.is_empty() && !check_mode {
+    let ha_changes = Vec::from_iter(plan.steps.iter().map(|step| step.description.clone()));
+    let mut resume = args.resume.clone().unwrap_or_else(|| {
+        let copies = replication.copies.iter().map(|copy| copy.description.clone());
+        Resume { did: copies.chain(ha_changes.clone()).collect(), ..Resume::default() }
+    });
+    let configure_ha = |steps: &mut Steps| {
         let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
         audited(node, args, "apply the changes", &ha_changes, steps, || {
             crate::apply(node, desired, deadline).map(drop)
-        })?;
+        })
+    };
+    if !check_mode {
+        // Only a change that gives HA more to recover has to wait for the replicas.
+        if !ha_changes.is_empty() && !plan.extends_ha() {
+            configure_ha(steps)?;
+        }
+        if let Some(progress) = replicate(node, args, &replication, &mut resume.progress, steps)? {
+            return Ok(
+                Outcome::changed(progress).returning(Output { resume: Some(resume), ..Output::default() })
+            );
+        }
+        if plan.extends_ha() {
+            configure_ha(steps)?;
+        }
     }
-    let changes = [resume.did, ha_changes].concat();
+    let changes = resume.did;
     let msg = match (changes.is_empty(), check_mode) {
         (true, _) => "the HA configuration is up to date".to_owned(),
         (_, true) => format!("a real run would {}", changes.join("; ")),
@@ -111,7 +122,7 @@ fn replicate(
     node: &Node,
     args: &Args,
     plan: &replication::Plan,
-    resume: &mut Resume,
+    progress: &mut first_copy::Measurement,
     steps: &mut Steps,
 ) -> anyhow::Result<Option<String>> {
     if plan.copies.is_empty() {
@@ -119,19 +130,14 @@ fn replicate(
     }
     let timeout = Duration::from_secs(args.timeout);
     if args.resume.is_none() || plan.copies.iter().any(|copy| copy.is_new) {
-        audited(node, args, "set up replication", &resume.did, steps, || {
+        let changes = Vec::from_iter(plan.copies.iter().map(|copy| copy.description.clone()));
+        audited(node, args, "set up replication", &changes, steps, || {
             plan.add_jobs(node, args.replication_rate, Deadline::after(node, timeout))?;
             first_copy::retry_failed(node, &plan.copies)
         })?;
     }
     steps.attempt(node, "wait for the first replication", || {
-        first_copy::wait(
-            node,
-            &plan.copies,
-            &mut resume.progress,
-            timeout,
-            args.interim.map(Duration::from_secs),
-        )
+        first_copy::wait(node, &plan.copies, progress, timeout, args.interim.map(Duration::from_secs))
     })
 }
 

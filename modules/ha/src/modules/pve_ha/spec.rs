@@ -37,7 +37,7 @@ pub struct Args {
     pub shutdown_policy: Option<String>,
     /// Whether each HA guest on local ZFS gets a replication job to every node on which HA may start it. This includes
     /// resources that are not in O(resources). The module waits for the first copy before it changes the HA configuration.
-    /// Existing jobs are kept as they are.
+    /// Existing jobs keep their settings, and one that has failed is retried and waited for.
     #[option(default = false, version_added = "1.3.0")]
     pub replicate: bool,
     /// The schedule of new replication jobs, as a calendar event.
@@ -73,7 +73,7 @@ pub struct Args {
 /// State that lets the next call continue to wait for replication.
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub struct Resume {
-    /// The replication steps of the first call.
+    /// The changes that the first call has planned.
     pub did: Vec<String>,
     /// The progress so far.
     pub progress: Measurement,

@@ -18,7 +18,7 @@ fn cluster(on_pve2: &str, on_pve3: &str) -> Fake {
         match &Vec::from_iter(cmd.args.iter().map(String::as_str))[..] {
             [STATES] => output.stdout = machine.read(STATES),
             ["schedule-now", _] => {
-                machine.write(STATES, machine.read(STATES).replace(r#""last_try":7"#, SYNCED))
+                machine.write(STATES, machine.read(STATES).replace(r#""fail_count":1,"last_try":7"#, SYNCED))
             }
             [_, "pvesh", "create", "/cluster/replication", "--id", id, "--type", "local", options @ ..] => {
                 let settings = String::from_iter(
@@ -93,7 +93,7 @@ fn ha_takes_over_only_after_the_first_copy() {
     set_state(&fake, r#""fail_count":1,"last_try":7,"error":"out of space""#);
     let failed = replicate(&fake, json!({"resume": interim["resume"]}), false);
     assert!(
-        failed["msg"].as_str().unwrap().contains("failed (out of space)") && !is_managed(&fake),
+        failed["msg"].as_str().unwrap().contains("last error was: out of space") && !is_managed(&fake),
         "{failed:?}"
     );
     // A new run retries the failed jobs.
@@ -102,6 +102,19 @@ fn ha_takes_over_only_after_the_first_copy() {
         "wait for replication job 100-0 to copy vm:100 to pve2"
     );
     assert!(is_managed(&fake));
+}
+
+#[test]
+fn a_job_that_keeps_failing_does_not_prevent_scaling_ha_back() {
+    let fake = cluster("healthy", "healthy");
+    replicate(&fake, json!({}), false);
+    set_state(&fake, r#""fail_count":2,"last_try":8,"last_sync":5"#);
+    let result = replicate(&fake, json!({"shutdown_policy": "freeze"}), false);
+    assert!(
+        result["msg"].as_str().unwrap().starts_with("replication job 100-0 to pve2 failed"),
+        "{result:?}"
+    );
+    assert!(fake.machine().read(formats::pmxcfs::DATACENTER).contains("freeze"));
 }
 
 #[test]
