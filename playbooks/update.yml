@@ -24,10 +24,13 @@
             - "{{ 'nodes updated in this order: ' ~ __pve_update_plan.order | join(', ') if __pve_update_plan.order else '' }}"
             - >-
               {{ 'their running guests would be migrated away and back, which restarts containers'
-              if ansible_check_mode and __pve_update_plan.order else '' }}
+              if ansible_check_mode and __pve_update_plan.evacuated else '' }}
             - >-
               {{ 'a node would be rebooted if its update requires it'
               if ansible_check_mode and __pve_update_plan.order and __pve_update_plan.may_reboot else '' }}
+          next_after_check: >-
+            Run the same command without --check.{{ ' No reboot is expected on ' ~ __pve_update_plan.could_keep_guests | join(', ')
+            ~ ': to migrate guests only for a reboot, add -e pve_update_evacuate=reboot.' if __pve_update_plan.could_keep_guests else '' }}
           next: >-
             {{ ['Reboot ' ~ __pve_controller | join ~ ' yourself, or run sddc.pve.update from another host.' if __pve_controller else '',
             'To reboot ' ~ __pve_others | join(', ') ~ ', run sddc.pve.update without pve_update_reboot=never.' if __pve_others else '',

@@ -48,6 +48,12 @@ cargo xtask COMMAND
   large [--write]           measure the controller's load for site.yml with up to 50 simulated nodes (BENCHMARKS.md)
 ";
 
+const DEMO_NOTICE: &str = "\
+The demo installs these Debian packages if they are missing: debian-archive-keyring, docker.io, gcc, libc6-dev, mmdebstrap,
+openssh-client, python3 and python3-venv. It installs Ansible into target/venv.
+Most of the first run is spent compiling. The cluster itself takes about a minute.
+";
+
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     cannot_run::exit(run(&args))
@@ -69,7 +75,10 @@ fn run(args: &[String]) -> Result<()> {
         "layer" => test::run_one(&project, rest),
         "check" => check::run(&project, rest),
         "release" => release::run(&project, rest),
-        "demo" => tool::require_lab_tools().and_then(|()| proof::exec(&project, args)),
+        "demo" => {
+            println!("{DEMO_NOTICE}");
+            tool::require_lab_tools().and_then(|()| proof::exec(&project, args))
+        }
         "simulate" => Cmd::cargo()
             .args(["run", "--locked", "--quiet", "--profile", "quick", "--package", "simulator", "--"])
             .args(rest)

@@ -123,6 +123,7 @@ per_host:
   - pve_trust_renew_days
   - pve_trust_timeout
   - pve_update_boot_timeout
+  - pve_update_evacuate
   - pve_update_reboot
   - pve_update_settle_timeout
   - pve_update_timeout

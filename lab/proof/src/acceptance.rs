@@ -299,6 +299,11 @@ const SCENARIOS: &[Scenario] = &[
         run: update::rolling,
     },
     Scenario {
+        name: "update-options",
+        description: "update.yml migrates guests only for a reboot if asked to, and reboots a node that is up to date",
+        run: update::options,
+    },
+    Scenario {
         name: "maintenance",
         description: "a guest that cannot migrate keeps its node in service; a guest that may be shut down is restarted with \
              the node",

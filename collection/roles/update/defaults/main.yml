@@ -1,5 +1,6 @@
 ---
 pve_update_reboot: auto
+pve_update_evacuate: always
 pve_update_timeout: 3600
 pve_update_boot_timeout: 900
 pve_update_settle_timeout: 900

@@ -10,11 +10,16 @@ argument_specs:
     options:
       pve_update_reboot:
         type: str
-        choices: [auto, never]
+        choices: [auto, never, always]
         default: auto
         description: >-
           V(never) updates the packages and only reports that a reboot is required. This is useful for a two-node cluster without a quorum
-          device, for example.
+          device, for example. V(always) reboots a node even if it is up to date, for example to load new firmware or microcode.
+      pve_update_evacuate:
+        type: str
+        choices: [always, reboot]
+        default: always
+        description: With V(reboot), the guests are migrated off a node only if it is rebooted. Otherwise they keep running during the update.
       pve_update_timeout:
         type: int
         default: 3600

@@ -32,9 +32,10 @@
 - name: Check for updates
   sddc.pve.pve_update_info:
     cluster_name: "{{ cluster_name }}"
+    will_reboot: "{{ pve_update_reboot == 'always' }}"
     timeout: "{{ pve_update_timeout }}"
   register: __pve_updates
-  changed_when: ansible_check_mode and __pve_updates.is_due | default(false)
+  changed_when: ansible_check_mode and (__pve_updates.is_due | default(false) or pve_update_reboot == 'always')
   any_errors_fatal: true
 
 # Role defaults and play variables are not available through hostvars, so they are stored as a fact.
@@ -42,7 +43,9 @@
   ansible.builtin.set_fact:
     __pve_update_settings:
       name: "{{ __pve_name }}"
-      reboot: "{{ pve_update_reboot == 'auto' }}"
+      reboot: "{{ pve_update_reboot != 'never' }}"
+      always_reboot: "{{ pve_update_reboot == 'always' }}"
+      keeps_guests: "{{ pve_update_evacuate == 'reboot' }}"
       ignore: "{{ query('sddc.pve.ignored', 'maintenance', pve_maintenance_ignore) }}"
 
 - name: Plan the order in which the nodes are updated
@@ -66,7 +69,8 @@
     tasks_from: check
   vars:
     __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].packages }}"
-  when: __pve_due_nodes | length > 0
+    __pve_due_nodes: "{{ __pve_update_plan.evacuated }}"
+  when: __pve_update_plan.evacuated | length > 0
 
 - name: Update one node at a time
   ansible.builtin.include_tasks: node.yml

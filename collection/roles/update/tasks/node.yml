@@ -14,6 +14,7 @@
         __pve_serviced: "{{ __pve_updating }}"
         __pve_maintenance_ignored: "{{ __pve_update_plan.ignore[__pve_name].packages }}"
         __pve_stays_on: true
+      when: __pve_updating in __pve_update_plan.evacuated
 
     - name: Update the packages
       sddc.pve.pve_update:
@@ -26,9 +27,7 @@
       any_errors_fatal: true
 
     - name: Reboot the node if it needs a reboot and can boot
-      when:
-        - __pve_reboot_reasons | length > 0
-        - __pve_updating in __pve_update_plan.may_reboot
+      when: __pve_update_reboots
       block:
         - name: Check that no EFI partition has an outdated copy of GRUB
           ansible.builtin.assert:
@@ -51,6 +50,7 @@
         name: sddc.pve.maintenance
         tasks_from: return
       vars: *serviced
+      when: __pve_updating in __pve_update_plan.evacuated or __pve_update_reboots
 
     - name: Validate the cluster before moving on to the next node
       ansible.builtin.include_tasks: validate.yml

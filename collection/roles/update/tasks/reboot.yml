@@ -5,7 +5,7 @@
   vars:
     __pve_waits_until_stable: true
 
-- name: Shut down guests that cannot be migrated, and migrate any new guests
+- name: Migrate the remaining guests, and shut down those that cannot be migrated
   ansible.builtin.include_role:
     name: sddc.pve.maintenance
     tasks_from: leave

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 
-use super::context::{ScenarioContext, ensure_eq, ensure_failed, ensure_refused};
+use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_failed, ensure_refused};
 use super::play::Run;
 use crate::lab::Node;
 use crate::{stop_at_step, wait};
@@ -45,6 +45,46 @@ pub fn rolling(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.formed(3)?;
     without_guests(ctx, &nodes)?;
     with_guests(ctx, &nodes)?;
+    ctx.lab.down(false)
+}
+
+/// Updates pve2, which runs a VM, with `pve_update_evacuate=reboot` and with `pve_update_reboot=always`.
+pub fn options(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(3)?;
+    let node = nodes[1];
+    start_guests(ctx, &nodes)?;
+    publish(ctx, &nodes, "1")?;
+    publish(ctx, &[node], "2")?;
+    let preview = ctx.play("update.yml", "preview").args(["--check"]).succeed()?.output;
+    ensure!(
+        preview.contains("No reboot is expected on pve2") && preview.contains("pve_update_evacuate=reboot"),
+        "{preview}"
+    );
+    // Returns whether the VM has migrated, and whether its node has rebooted.
+    let effects = |label: &str, reboot: &str| -> Result<[bool; 2]> {
+        let observe = || {
+            ["stat -c %y /var/lib/pve-lab/shared/running/pve2/100", PRINT_BOOT_TIME]
+                .map(|command| ctx.sh(node, command))
+        };
+        let reboot = format!(
+            r#"{{"pve_update_reboot": "{{{{ '{reboot}' if inventory_hostname == '{node}' else 'auto' }}}}"}}"#
+        );
+        let [started, booted] = observe();
+        ctx.play("update.yml", label)
+            .args(QUICK_ARGS)
+            .args(["-e", "pve_update_evacuate=reboot", "-e", &reboot])
+            .succeed()?;
+        ctx.sh(node, "qm status 100 | grep -q running")?;
+        let [started_after, booted_after] = observe();
+        Ok([started? != started_after?, booted? != booted_after?])
+    };
+    ensure_eq("effects without a reboot", &[false, false], &effects("in-service", "never")?)?;
+    ensure_version(ctx, &[node], "2")?;
+    // The package requests its reboot only while it is being installed.
+    ctx.sh(node, "rm /run/reboot-required*")?;
+    publish(ctx, &[node], "3")?;
+    ensure_eq("effects of an unexpected reboot", &[true, true], &effects("unexpected", "auto")?)?;
+    ensure_eq("effects of a requested reboot", &[true, true], &effects("always", "always")?)?;
     ctx.lab.down(false)
 }
 

@@ -61,7 +61,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
              Bootloader\" in the Proxmox VE manual"
         ));
     }
-    if is_read_only && !(updates.reboot.pending.is_empty() && updates.reboot_after.is_empty()) {
+    if is_read_only
+        && (args.will_reboot || !updates.reboot.pending.is_empty() || !updates.reboot_after.is_empty())
+    {
         let warning =
             session.inspect("list the stopped guests", |node| reboots::onboot_warning(node, &own_name))?;
         session.warnings.extend(warning);

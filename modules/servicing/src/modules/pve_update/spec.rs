@@ -20,6 +20,9 @@ pub struct Args {
     /// V(idle) first finishes any operation that an earlier run started on the node. HA and Ceph are idle when no guest is
     /// migrating and no redundancy is lost.
     pub state: Option<State>,
+    /// Whether the node will be rebooted in any case, so that the warnings about a reboot apply.
+    #[option(internal, default = false)]
+    pub will_reboot: bool,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
     /// Timeout for the whole operation, in seconds.

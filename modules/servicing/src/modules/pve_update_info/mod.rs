@@ -16,8 +16,13 @@ pub static MODULE: Module<Node, Output> =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
-    let Args { cluster_name, timeout } = args;
-    let update_args =
-        pve_update::spec::Args { cluster_name, state: None, audit: AuditPolicy::Required, timeout };
+    let Args { cluster_name, will_reboot, timeout } = args;
+    let update_args = pve_update::spec::Args {
+        cluster_name,
+        state: None,
+        will_reboot,
+        audit: AuditPolicy::Required,
+        timeout,
+    };
     pve_update::run(node, update_args, check_mode)
 }

@@ -11,6 +11,9 @@ use serde::Deserialize;
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
+    /// Whether the node will be rebooted in any case, so that the warnings about a reboot apply.
+    #[option(internal, default = false)]
+    pub will_reboot: bool,
     /// Timeout in seconds.
     #[option(default = 3600, range = TIMEOUT_RANGE)]
     pub timeout: u64,

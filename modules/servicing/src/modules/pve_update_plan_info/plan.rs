@@ -43,14 +43,18 @@ struct Package {
 
 pub(super) fn plan(args: &Args) -> anyhow::Result<Output> {
     let (mut due_nodes, mut ignore, mut report) = (Vec::new(), BTreeMap::new(), Vec::new());
-    let mut may_reboot = Vec::new();
+    let (mut may_reboot, mut must_reboot, mut without_reboot) = (Vec::new(), Vec::new(), Vec::new());
     for (name, result) in &args.updates {
         let settings = args.settings_of(name);
         let invalid_result = || {
             format!("option \"updates\": {name} has no result from a successful run of sddc.pve.pve_update")
         };
-        let updates = Updates::deserialize(result).with_context(invalid_result)?;
-        let is_due = updates.is_due.with_context(invalid_result)?;
+        let mut updates = Updates::deserialize(result).with_context(invalid_result)?;
+        let is_due = updates.is_due.with_context(invalid_result)? || settings.always_reboot;
+        if settings.always_reboot {
+            updates.reboot.push("pve_update_reboot is always".to_owned());
+            must_reboot.push(name.clone());
+        }
         let is_controller = settings.is_controller || updates.is_controller;
         let will_reboot = settings.reboot && !updates.reboot_reasons().is_empty();
         ensure!(
@@ -62,6 +66,8 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Output> {
         if is_due && (needs_update || updates.is_interrupted || settings.reboot) {
             let rank = (!updates.is_interrupted, !updates.drops_guest_uids(), !updates.has_monitor);
             due_nodes.push((rank, name.clone()));
+            // A node that an earlier run has evacuated must be returned to service.
+            without_reboot.extend((!will_reboot && !updates.is_interrupted).then(|| name.clone()));
         }
         let mut ids = settings.ignore.iter().map(|id| id.trim());
         if let Some(id) = ids.find(|id| !id.is_empty() && !IGNORABLE.contains(id)) {
@@ -73,7 +79,11 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Output> {
         report.push(format!("{name}: {}", updates.report_line(settings.reboot)));
     }
     due_nodes.sort_by_key(|(rank, _)| *rank);
-    Ok(Output { order: due_nodes.into_iter().map(|(_, name)| name).collect(), ignore, may_reboot, report })
+    let order = Vec::from_iter(due_nodes.into_iter().map(|(_, name)| name));
+    let (in_service, could_keep_guests): (Vec<_>, _) =
+        without_reboot.into_iter().partition(|name| args.settings_of(name).keeps_guests);
+    let evacuated = order.iter().filter(|name| !in_service.contains(name)).cloned().collect();
+    Ok(Output { order, evacuated, could_keep_guests, ignore, may_reboot, must_reboot, report })
 }
 
 fn ignored_checks(requested: &[String], will_reboot: bool) -> IgnoredChecks {
@@ -213,6 +223,23 @@ mod tests {
         assert!(
             plan_with_reboot(true).unwrap_err().to_string().starts_with("this playbook is running on d,")
         );
+    }
+
+    #[test]
+    fn only_a_node_that_is_neither_rebooted_nor_out_of_service_keeps_its_guests() {
+        let plan_with = |key: &str| {
+            let settings = ["a", "b", "c", "d"].map(
+                |name| json!({"name": name, "reboot": true, "is_controller": false, "ignore": [], key: true}),
+            );
+            plan(&Args { settings: serde_json::from_value(json!(settings)).unwrap(), ..args() }).unwrap()
+        };
+        let keeping = plan_with("keeps_guests");
+        assert_eq!(keeping.evacuated, ["b", "e", "d"]);
+        assert_eq!(keeping.could_keep_guests, ["e"]);
+        let rebooting = plan_with("always_reboot");
+        assert_eq!(rebooting.evacuated, ["b", "c", "a", "e", "d"]);
+        assert_eq!(rebooting.report[4], "a: up to date; reboot: pve_update_reboot is always");
+        assert!(!rebooting.ignore["c"].packages.contains(&"quorum-forecast".to_owned()));
     }
 
     #[test]

@@ -35,6 +35,14 @@ pub struct Settings {
     /// Overrides O(reboot) for this node.
     #[option(default = true)]
     pub reboot: bool,
+    /// Whether the node is rebooted even if nothing requires it.
+    #[option(default = false)]
+    #[serde(default)]
+    pub always_reboot: bool,
+    /// Whether the node keeps its guests unless it is rebooted.
+    #[option(default = false)]
+    #[serde(default)]
+    pub keeps_guests: bool,
     /// Whether Ansible runs on this node.
     #[option(default = false)]
     pub is_controller: bool,
@@ -49,6 +57,8 @@ impl Args {
         self.settings.iter().find(|entry| entry.name == name).cloned().unwrap_or_else(|| Settings {
             name: name.to_owned(),
             reboot: self.reboot,
+            always_reboot: false,
+            keeps_guests: false,
             is_controller: self.controller.as_deref() == Some(name),
             ignore: self.ignore.clone(),
         })
@@ -61,11 +71,17 @@ pub struct Output {
     /// The nodes that need work, in the order in which they are updated.
     #[result(sample = ["node2", "node1"])]
     pub order: Vec<String>,
+    /// The nodes in RV(order) whose guests are migrated away before the packages are updated.
+    pub evacuated: Vec<String>,
+    /// The nodes in RV(evacuated) that would keep their guests with O(settings[].keeps_guests).
+    pub could_keep_guests: Vec<String>,
     /// For each node, the checks that M(sddc.pve.pve_maintenance) ignores before the package update (C(packages)) and
     /// before the reboot (C(reboot)).
     pub ignore: BTreeMap<String, IgnoredChecks>,
     /// Nodes that are rebooted if their update requires it.
     pub may_reboot: Vec<String>,
+    /// Nodes that are rebooted in any case.
+    pub must_reboot: Vec<String>,
     /// The planned actions, one line per node.
     pub report: Vec<String>,
 }
