@@ -78,7 +78,9 @@ def test_optional_change_is_refused_before_its_first_write(role):
     assert any(f"'{role}'" not in str(task[VALIDATE]["skip"]) for task in before)
 
 
-@pytest.mark.parametrize("role", ["ceph", "ha", "leave", "qdevice", "readdress", "rename", "zfs", *sorted(REPAIRS)])
+@pytest.mark.parametrize(
+    "role", ["ceph", "ha", "leave", "qdevice", "readdress", "rename", "zfs", *sorted(REPAIRS)]
+)
 def test_failure_after_a_change_says_that_the_change_was_made(role):
     after = validations(tasks_of(role)) if role in REPAIRS else split_at_first_write(role)[1]
     assert after

@@ -51,7 +51,10 @@ replicate() {
     record_datasets replica-with-snapshot
     ls -lR /tank/subvol-101-disk-0 >/dev/null
     record_datasets replica-read
+    # Access times count as written, but only a real change appears in the diff.
+    [ -z "$(zfs diff -H "tank/subvol-101-disk-0@$snapshot" tank/subvol-101-disk-0)" ]
     write_to_guests 2
+    [ -n "$(zfs diff -H "tank/subvol-101-disk-0@$snapshot" tank/subvol-101-disk-0)" ]
     record_datasets replica-written
 }
 

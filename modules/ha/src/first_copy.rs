@@ -110,7 +110,7 @@ fn measure(node: &Node, unfinished: &[(&FirstCopy, State)]) -> anyhow::Result<(u
             continue;
         }
         let data = |listing: &Datasets| {
-            datasets.iter().filter_map(|name| listing.get(name)).map(Dataset::data).sum::<u64>()
+            datasets.iter().filter_map(|name| listing.get(name)).map(Dataset::received).sum::<u64>()
         };
         let [total, copied] = listings.of([source, &job.target])?.map(data);
         all_copied += copied;

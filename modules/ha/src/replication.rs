@@ -104,6 +104,11 @@ pub(crate) fn plan(node: &Node, guests: &[RecoverableResource<'_>], schedule: &s
                 }
                 continue;
             }
+            listings.of([source, target])?;
+            listings
+                .by_member
+                .entry(target.clone())
+                .and_modify(|datasets| zfs::forget_housekeeping(node, target, datasets, vmid));
             let [on_source, on_target] = listings.of([source, target])?;
             plan.problems.extend(obstacle(guest, &storages, &datasets, target, [on_source, on_target]));
             let mut bytes = 0;

@@ -12,11 +12,11 @@
 
 - name: Start the requested guests from their replicas
   sddc.pve.pve_failover:
-    nodes: "{{ __pve_reinstate_names }}"
+    nodes: "{{ __pve_reinstate_plan.pools | list }}"
     guests: "{{ pve_failover_guests }}"
     audit: "{{ pve_audit }}"
   delegate_to: "{{ __pve_best_member }}"
-  when: [pve_failover_guests] | flatten | length > 0 and not __pve_reinstate_plan.is_restored
+  when: "[pve_failover_guests] | flatten | length > 0 and not __pve_reinstate_plan.is_restored"
   run_once: true
   any_errors_fatal: true
 

@@ -15,6 +15,8 @@ use crate::{member_ssh, names, zpool};
 const LIST_ARGS: [&str; 9] =
     ["list", "-H", "-p", "-t", "filesystem,volume,snapshot", "-o", COLUMNS, "-s", "createtxg"];
 const COLUMNS: &str = "name,written,guid,refreservation,used,available";
+/// The bytes above which writes are taken for real changes, without the cost of `zfs diff`.
+const MAX_HOUSEKEEPING: u64 = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Datasets by their full name, such as `rpool/data/vm-100-disk-0`.
@@ -27,6 +29,8 @@ pub struct Dataset {
     written: u64,
     /// The bytes that a thick volume reserves in addition to its snapshots.
     reserved: u64,
+    /// The bytes that the dataset occupies, including its reservation and its children.
+    used: u64,
     /// The space of a storage that keeps its volumes below this dataset.
     pub space: StorageSpace,
     /// The snapshots, oldest first.
@@ -46,6 +50,11 @@ impl Dataset {
     /// Returns the bytes of data in the dataset and its snapshots.
     pub fn data(&self) -> u64 {
         self.written + self.snapshots.iter().map(|snapshot| snapshot.written).sum::<u64>()
+    }
+
+    /// Like [`Self::data`], but also counts an incremental stream, which ZFS receives into a hidden child.
+    pub fn received(&self) -> u64 {
+        self.data().max(self.used.saturating_sub(self.reserved))
     }
 
     /// Returns the bytes that a replica needs.
@@ -122,6 +131,30 @@ pub fn list(node: &Node, member: &str, storages: &Storages) -> anyhow::Result<Da
     parse(&output.stdout, &storages.iter().filter_map(|storage| storage.zfs_pool()).collect())
 }
 
+/// Forgets the writes to a container's replicas that have changed no file. ZFS writes to a replica when it mounts it, to
+/// release the deleted files that the container still had open, and when somebody reads it. If `zfs diff` fails, for example
+/// because the replica is not mounted, the writes still count.
+pub fn forget_housekeeping(node: &Node, member: &str, datasets: &mut Datasets, vmid: u32) {
+    for (name, dataset) in datasets.iter_mut().filter(|(name, _)| name.contains(&format!("/subvol-{vmid}-")))
+    {
+        let Some(base) =
+            dataset.snapshots.iter().rposition(|snapshot| snapshot.name.starts_with("__replicate_"))
+        else {
+            continue;
+        };
+        let (snapshots, later) = dataset.snapshots.split_at_mut(base + 1);
+        let written = dataset.written + later.iter().map(|snapshot| snapshot.written).sum::<u64>();
+        let command = ["zfs", "diff", "-H", &format!("{name}@{}", snapshots[base].name), name];
+        if (1..=MAX_HOUSEKEEPING).contains(&written)
+            && member_ssh::run_on(node, member, &command, TIMEOUT)
+                .is_ok_and(|diff| diff.is_success() && diff.stdout.is_empty())
+        {
+            dataset.written = 0;
+            later.iter_mut().for_each(|snapshot| snapshot.written = 0);
+        }
+    }
+}
+
 fn parse(text: &str, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
     let mut datasets = Datasets::new();
     for line in text.lines() {
@@ -141,7 +174,8 @@ fn parse(text: &str, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
                 dataset.snapshots.push(Snapshot { name: name.to_owned(), written, guid: guid.to_owned() })
             }
             None => {
-                let (used, free) = (number(used)? >> 20, number(free)? >> 20);
+                dataset.used = number(used)?;
+                let (used, free) = (dataset.used >> 20, number(free)? >> 20);
                 (dataset.written, dataset.reserved) = (written, number(reserved)?);
                 dataset.space = StorageSpace { total: used + free, free };
             }
@@ -188,12 +222,27 @@ mod tests {
         }
     }
 
-    /// The manual warns about this.
     #[test]
-    fn access_times_count_as_writes() {
-        let [read, original] =
-            ["replica-read", "replicated"].map(|name| recorded(name, "tank/subvol-101-disk-0"));
-        assert!(read.has_data_missing_from(&original));
+    fn writes_to_a_container_count_unless_zfs_shows_that_no_file_has_changed() {
+        let name = "tank/subvol-101-disk-0";
+        for (code, diff, is_changed) in
+            [(0, "", false), (0, "M\t/tank/subvol-101-disk-0/file8\n", true), (1, "", true)]
+        {
+            let fake = fake::Fake::standalone("pve1", "10.88.0.11");
+            fake.answer(&format!("zfs diff -H {name}@__replicate_100-0_1700000000__ {name}"), code, diff);
+            let mut datasets = Datasets::from([(name.to_owned(), recorded("replica-read", name))]);
+            forget_housekeeping(&fake.node(), "pve1", &mut datasets, 101);
+            assert_eq!(datasets[name].has_data_missing_from(&recorded("replicated", name)), is_changed);
+        }
+    }
+
+    #[test]
+    fn full_and_incremental_streams_both_show_progress() {
+        let received = |written: u64, used: u64| {
+            Dataset { written, used, reserved: 18_874_368, ..Dataset::default() }.received()
+        };
+        assert!(received(8192, 18_874_368) < received(3_227_648, 18_874_368));
+        assert!(received(0, 25_255_936) < received(0, 28_491_776));
     }
 
     #[test]

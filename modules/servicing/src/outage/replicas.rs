@@ -69,7 +69,12 @@ pub fn compare(
                 .iter()
                 .filter_map(|storage| Some((storage.zfs_pool()?.to_owned(), Dataset::default())))
                 .collect()),
-            false => zfs::list(node, name, &storages),
+            false => zfs::list(node, name, &storages).map(|mut datasets| {
+                guests
+                    .iter()
+                    .for_each(|guest| zfs::forget_housekeeping(node, name, &mut datasets, guest.vmid));
+                datasets
+            }),
         };
         (name.to_owned(), datasets.map_err(|error| format!("{error:#}")))
     }));
