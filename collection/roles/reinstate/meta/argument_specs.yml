@@ -12,5 +12,6 @@ argument_specs:
         default: []
         description: The members that were reinstalled with the same names and addresses, as a list or separated by commas.
       pve_failover_guests: {declared_in: leave}
+      pve_join_timeout: {declared_in: cluster}
       pve_ceph_repository: {declared_in: ceph}
       pve_audit: {declared_in: cluster}

@@ -24,6 +24,7 @@
     cluster_name: "{{ cluster_name }}"
     links: "{{ __pve_reinstate_plan.joins[__pve_name].links }}"
     join_data: "{{ __pve_sealed.join_data[__pve_name] }}"
+    timeout: "{{ pve_join_timeout }}"
     audit: "{{ pve_audit }}"
   when: __pve_name in __pve_reinstate_plan.joins
   any_errors_fatal: true
