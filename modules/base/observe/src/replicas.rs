@@ -50,6 +50,20 @@ pub fn jobs(node: &Node) -> anyhow::Result<Vec<Job>> {
     Ok(replication::jobs(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default()))
 }
 
+/// Returns the IDs of the jobs that write to a node, or will do so once Proxmox VE has reversed them after a failover.
+pub fn job_ids_to(node: &Node, target: &str) -> anyhow::Result<Vec<String>> {
+    let mut jobs = jobs(node)?;
+    jobs.retain(|job| job.target == target || job.source.as_deref() == Some(target));
+    let guests = if jobs.is_empty() { Default::default() } else { crate::all_guests(node)? };
+    let is_on_its_target =
+        |job: &Job| guests.get(&job.target).into_iter().flatten().any(|guest| guest.vmid == job.vmid);
+    Ok(jobs
+        .into_iter()
+        .filter(|job| job.target == target || is_on_its_target(job))
+        .map(|job| job.id)
+        .collect())
+}
+
 /// Returns the enabled jobs of the guests on this node, with their status.
 pub fn local(node: &Node, own_name: &str) -> anyhow::Result<Vec<Replica>> {
     let mut jobs = jobs(node)?;

@@ -94,11 +94,7 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         is_quorum_forced: conf_guard::is_quorum_forced(&conf, &running, &stopped),
         is_pending: conf_entry.is_some() && !is_online && !has_been_online(name),
         guests: observe::guests(node, name)?,
-        replication_jobs: observe::replicas::jobs(node)?
-            .into_iter()
-            .filter(|job| job.target == *name)
-            .map(|job| job.id)
-            .collect(),
+        replication_jobs: observe::replicas::job_ids_to(node, name)?,
         leftovers: leftovers::find(node, request, &addresses)?,
         addresses,
         ..Facts::default()

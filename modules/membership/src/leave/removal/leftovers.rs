@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::etc_pve::{self, Kind, Subject, Syntax};
 use formats::section_file::{Dialect, SectionFile};
-use formats::{known_hosts, list, text};
+use formats::{known_hosts, list, replication, text};
 use host::paths::{MAINTENANCE, NONCES};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
@@ -134,6 +134,11 @@ fn reference_warning(
     let mentions = observe::etc_pve::mentions(node, path, &subjects)?.into_iter();
     let mut entries = Vec::from_iter(mentions.filter(|it| is_node(&it.value)).map(|it| it.entry));
     entries.dedup();
+    // Proxmox VE itself corrects the source of a job whose guest has moved (PVE/ReplicationState.pm, `job_status`).
+    if path == replication::JOBS {
+        let ids = observe::replicas::job_ids_to(node, name)?;
+        entries.retain(|entry| ids.iter().any(|id| entry.ends_with(&format!(" {id}"))));
+    }
     let apply = if path.starts_with("/etc/pve/sdn/") { ", and apply SDN" } else { "" };
     Ok((!entries.is_empty()).then(|| {
         format!(

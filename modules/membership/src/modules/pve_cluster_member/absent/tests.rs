@@ -501,7 +501,6 @@ fn node_that_rejoins_keeps_its_maintenance_and_its_place_in_ha_rules() {
 fn references_and_unknown_files_are_reported_but_not_changed() {
     let fake = member();
     let files = [
-        ("replication.cfg", "local: 100-0\n\ttarget pve1\n\tsource\tpve3\n", "in local 100-0: remove"),
         (
             "storage.cfg",
             "nfs: far\n\tserver 10.88.0.130\n\nnfs: own\n\tserver 10.88.0.13\n",
@@ -516,6 +515,24 @@ fn references_and_unknown_files_are_reported_but_not_changed() {
         assert!(warnings.contains(warning), "{warnings}");
         assert_eq!(fake.machine().read(&format!("/etc/pve/{file}")), text);
     }
+}
+
+#[test]
+fn after_a_failover_only_the_job_that_proxmox_will_reverse_needs_the_node() {
+    let fake = member();
+    fake.write(
+        "/etc/pve/.vmlist",
+        r#"{"version": 1, "ids": {"100": {"node": "pve1", "type": "lxc", "version": 1}}}"#,
+    );
+    fake.write(
+        "/etc/pve/replication.cfg",
+        "local: 100-0\n\ttarget pve1\n\tsource pve3\n\nlocal: 100-1\n\ttarget pve2\n\tsource pve3\n",
+    );
+    let mut args = args();
+    assert!(call(&fake, args.clone())["msg"].to_string().contains("by 100-0: remove these jobs"));
+    args["ignore"] = json!(["replication"]);
+    let warnings = call(&fake, args)["warnings"].to_string();
+    assert!(warnings.contains("its address in local 100-0: remove"), "{warnings}");
 }
 
 #[test]
