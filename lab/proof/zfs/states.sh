@@ -24,6 +24,22 @@ write_to_guests() {
 
 await_volume() { udevadm wait --timeout=120 /dev/zvol/tank/vm-100-disk-0; }
 
+# Makes the next `zpool create` fail after it has partitioned the disks, as it sometimes does on a busy node.
+lose_race_with_udev() {
+    mv /usr/sbin/zpool /usr/sbin/zpool.real
+    cat >/usr/sbin/zpool <<'SCRIPT'
+#!/bin/sh -e
+[ "$1" = create ] || exec /usr/sbin/zpool.real "$@"
+mv /usr/sbin/zpool.real /usr/sbin/zpool
+zpool "$@"
+zpool destroy tank
+touch /root/lost-race
+echo "cannot create 'tank': one or more devices is currently unavailable" >&2
+exit 1
+SCRIPT
+    chmod +x /usr/sbin/zpool
+}
+
 # A thick VM disk and a container's volume are sent and received as in a replication job.
 replicate() {
     local guests='tank/vm-100-disk-0 tank/subvol-101-disk-0' snapshot=__replicate_100-0_1700000000__ name

@@ -191,7 +191,12 @@ impl Request<'_> {
     }
 
     /// Makes the change, and verifies that ZFS has the pool afterwards.
-    pub(crate) fn apply(&self, node: &Node, action: &Action) -> anyhow::Result<()> {
+    pub(crate) fn apply(
+        &self,
+        node: &Node,
+        action: &Action,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<()> {
         let name = self.name;
         let reason = match action {
             Action::Skip | Action::Adopt(_) => return Ok(()),
@@ -199,7 +204,7 @@ impl Request<'_> {
                 zpool::import(node, pool).with_context(|| format!("cannot import pool {name}"))?;
                 "see \"zpool import\"".to_owned()
             }
-            Action::Create { level, disks } => self.create(node, level, disks)?,
+            Action::Create { level, disks } => self.create(node, level, disks, warnings)?,
         };
         ensure!(
             zpool::imported(node)?.iter().any(|pool| pool.name == name),
@@ -209,10 +214,16 @@ impl Request<'_> {
     }
 
     /// Asks Proxmox VE to create the pool, and returns its error message in case that has not worked.
-    fn create(&self, node: &Node, level: &str, disks: &[Disk]) -> anyhow::Result<String> {
+    fn create(
+        &self,
+        node: &Node,
+        level: &str,
+        disks: &[Disk],
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<String> {
         let devices = Vec::from_iter(disks.iter().map(|disk| disk.path.as_str())).join(",");
         let change = Change::new("create the pool", "create", format!("/nodes/{}/disks/zfs", self.own_name));
-        let change = change.with("name", self.name).with("raidlevel", level).with("devices", devices);
+        let change = change.with("name", self.name).with("raidlevel", level).with("devices", &devices);
         let change = change.with("ashift", self.ashift.to_string());
         let mut reason = String::new();
         for _ in 0..CREATION_ATTEMPTS {
@@ -221,6 +232,10 @@ impl Request<'_> {
             if !format!("{}{}", output.stdout, output.stderr).contains(PARTITIONS_NOT_READY) {
                 break;
             }
+            warnings.push(format!(
+                "{}: ZFS could not open the partitions that it had just created, so they were removed from {devices}",
+                self.own_name
+            ));
             for disk in disks {
                 disks::clear(node, disk)?;
                 node.run_ok(&Cmd::new("udevadm", ["settle"], self.timeout))?;

@@ -42,7 +42,9 @@ fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     let refused = play("zfs.yml", "not-empty", &desired).args(["--check"]).run()?;
     ensure_failed(&refused, &["disk2 is not empty", &format!("- {}", disk(node, 3))])?;
     machine.sh("dd if=/dev/zero of=/dev/vdc count=1 status=none")?;
+    stage("lose_race_with_udev")?;
     play("zfs.yml", "create", &desired).succeed()?;
+    machine.sh("test -e /root/lost-race")?;
     let state = machine.sh("zpool status tank; cat /etc/pve/storage.cfg")?;
     ensure!(state.contains("mirror-0") && state.contains("zfspool: tank"), "{state}");
     ensure_eq(

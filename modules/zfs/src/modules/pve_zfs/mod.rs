@@ -71,10 +71,12 @@ fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Modu
     }
     if !did.is_empty() && !check_mode {
         ensure_writable(node, args)?;
+        let mut warnings = Vec::new();
         let result = steps.attempt(node, "apply the changes", || {
-            pool.apply(node, &action)?;
+            pool.apply(node, &action, &mut warnings)?;
             if is_import { Ok(()) } else { storage.apply(node, Deadline::after(node, timeout)) }
         });
+        steps.warnings.extend(warnings);
         let cluster = observe::own_cluster_name(node).unwrap_or_default();
         let entry = Entry {
             operation: "zfs".to_owned(),
