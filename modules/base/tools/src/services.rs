@@ -88,8 +88,11 @@ fn value(block: &str, key: &str) -> String {
     line.unwrap_or_default().to_owned()
 }
 
-/// Runs systemctl, and returns an error if it fails.
+/// Runs systemctl, and returns an error if it fails. A command that reloads all units gets at least as long as systemd waits
+/// for its generators, which are slow on a busy node.
 pub fn systemctl(node: &Node, args: &[&str], timeout: Duration) -> anyhow::Result<()> {
+    let reloads = matches!(args, ["daemon-reload" | "enable" | "disable" | "mask" | "unmask", ..]);
+    let timeout = if reloads { timeout.max(Duration::from_secs(90)) } else { timeout };
     node.run_ok(&Cmd::new("systemctl", args.iter().copied(), timeout)).map(|_| ())
 }
 
@@ -98,6 +101,18 @@ mod tests {
     use fake::Fake;
 
     use super::*;
+
+    #[test]
+    fn only_a_reload_of_all_units_gets_a_longer_timeout() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.on(|_, cmd| {
+            let code = Some(i32::from(cmd.timeout < Duration::from_secs(90)));
+            Some(Ok(host::Output { code, stdout: String::new(), stderr: String::new() }))
+        });
+        let gets_longer = |args: &[&str]| systemctl(&fake.node(), args, Duration::from_secs(10)).is_ok();
+        assert!(gets_longer(&["daemon-reload"]) && gets_longer(&["enable", "a.timer"]));
+        assert!(!gets_longer(&["restart", "a.timer"]));
+    }
 
     #[test]
     fn units_are_parsed_in_order_and_a_missing_unit_is_not_installed() {
