@@ -140,10 +140,15 @@ fn kernel_states(node: &Node) -> anyhow::Result<Vec<Pool>> {
     Ok(pools)
 }
 
+/// Returns the names of the suspended pools.
+pub fn suspended(node: &Node) -> anyhow::Result<Vec<String>> {
+    Ok(kernel_states(node)?.into_iter().filter(Pool::is_suspended).map(|pool| pool.name).collect())
+}
+
 /// Fails if a pool is suspended. Call this before running `zfs` or `zpool`.
 pub fn ensure_none_suspended(node: &Node) -> anyhow::Result<()> {
-    let Some(pool) = kernel_states(node)?.into_iter().find(Pool::is_suspended) else { return Ok(()) };
-    anyhow::bail!("ZFS pool {0} is suspended: reconnect its disks and run \"zpool clear {0}\"", pool.name)
+    let Some(name) = suspended(node)?.into_iter().next() else { return Ok(()) };
+    anyhow::bail!("ZFS pool {name} is suspended: reconnect its disks and run \"zpool clear {name}\"")
 }
 
 /// Returns the health of the imported pools. No program runs on a node without pools. The same is true while a pool is
@@ -175,6 +180,14 @@ pub fn health(node: &Node) -> anyhow::Result<Vec<Pool>> {
 /// Returns the [risk](Pool::risk) of each pool that has one, by the pool's name.
 pub fn risks(node: &Node) -> anyhow::Result<BTreeMap<String, String>> {
     Ok(health(node)?.into_iter().filter_map(|pool| Some((pool.name.clone(), pool.risk()?))).collect())
+}
+
+/// Describes the [risks], or why they are unknown.
+pub fn problems(node: &Node) -> Vec<String> {
+    match risks(node) {
+        Ok(risks) => risks.into_values().collect(),
+        Err(error) => vec![format!("the state of its ZFS pools is unknown ({error:#})")],
+    }
 }
 
 /// Returns the imported pools.

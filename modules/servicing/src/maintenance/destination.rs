@@ -14,7 +14,14 @@ pub(super) const MEMORY_FORECAST: &str = "memory-forecast";
 /// ID of the check for disks that would fill a storage.
 pub(super) const SPACE_FORECAST: &str = "space-forecast";
 /// ID of the check for unhealthy ZFS pools.
-pub(super) const ZFS_FORECAST: &str = "zfs-forecast";
+pub(crate) const ZFS_FORECAST: &str = "zfs-forecast";
+
+/// Returns the refusal for a problem of a ZFS pool on the node.
+pub(crate) fn zfs_refusal(node: &str, problem: &str) -> String {
+    format!(
+        "on {node}, {problem}: wait until the pool is healthy, or accept the risk with pve_ignore_checks={ZFS_FORECAST}"
+    )
+}
 /// ID of the check for a VM that would migrate back to a CPU with fewer features.
 pub(super) const PROCESSOR_FORECAST: &str = "processor-forecast";
 /// ID of the check for a guest with settings or rules from a later Proxmox VE release.

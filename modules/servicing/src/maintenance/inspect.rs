@@ -62,10 +62,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
     let (mut pending_network, mut local_backup_jobs, mut zfs_problems) = (Vec::new(), Vec::new(), Vec::new());
     if matches!(action, Action::Evacuate) {
         pending_network = pending_network::describe(node, &own_name)?;
-        zfs_problems = match zpool::risks(node) {
-            Ok(risks) => risks.into_values().collect(),
-            Err(error) => vec![format!("the state of its ZFS pools is unknown ({error:#})")],
-        };
+        zfs_problems = zpool::problems(node);
         let mut jobs = observe::backup_jobs(node)?;
         jobs.retain(|job| job.is_enabled && job.node.as_ref() == Some(&own_name));
         local_backup_jobs.extend(jobs.into_iter().map(|job| job.id));

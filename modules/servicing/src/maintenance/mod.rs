@@ -40,6 +40,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use destination::RELEASE_PRECHECK;
+pub(crate) use destination::{ZFS_FORECAST, zfs_refusal};
 use evacuation::evacuate;
 pub use facts::{Facts, Guest};
 pub use forecast::assume_finished;

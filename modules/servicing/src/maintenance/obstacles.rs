@@ -10,7 +10,7 @@ use ha::eligibility::HostedGuest;
 use tools::guests::Kind;
 
 use super::budget::CopySizes;
-use super::destination::ZFS_FORECAST;
+use super::destination::zfs_refusal;
 use super::facts::{Facts, Guest};
 
 /// First QEMU machine version that can migrate a VM with the VNC clipboard.
@@ -268,9 +268,7 @@ impl<'a> Candidate<'a> {
             .storages
             .iter()
             .find_map(|id| problems.get(capabilities.storages.get(id)?.zfs_pool()?.split('/').next()?))?;
-        Some(format!(
-            "on {node}, {problem}: wait until the pool is healthy, or accept the risk with pve_ignore_checks={ZFS_FORECAST}"
-        ))
+        Some(zfs_refusal(node, problem))
     }
 
     /// Returns the reason, if any, why the VM's cloud-init drive cannot be copied to the node.

@@ -5,7 +5,7 @@ use formats::finding::Finding;
 
 use super::Request;
 use super::busy::TASKS_RUNNING;
-use super::destination::ZFS_FORECAST;
+use super::destination::{ZFS_FORECAST, zfs_refusal};
 use super::facts::Facts;
 use super::pending_network::PENDING_NETWORK;
 
@@ -47,11 +47,7 @@ pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
     }
     // Maintenance itself is allowed, because it is the way to replace a disk.
     if request.is_temporary && !facts.zfs_problems.is_empty() && !request.is_ignored(ZFS_FORECAST) {
-        let message = format!(
-            "on {own_name}, {}: wait until the pool is healthy, or accept the risk with pve_ignore_checks={ZFS_FORECAST}",
-            facts.zfs_problems.join("; ")
-        );
-        findings.push(Finding::error(ZFS_FORECAST, message));
+        findings.push(Finding::error(ZFS_FORECAST, zfs_refusal(own_name, &facts.zfs_problems.join("; "))));
     }
     if !request.is_ignored(TASKS_RUNNING) {
         findings.extend(facts.ceph_restarts.iter().map(|message| Finding::error(TASKS_RUNNING, message)));

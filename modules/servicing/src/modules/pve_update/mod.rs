@@ -9,7 +9,7 @@ use host::Node;
 use module_support::session::{Session, strings};
 use observe::controller::Controller;
 use operation::Operation;
-use tools::{ceph, efi};
+use tools::{ceph, efi, zpool};
 
 use crate::maintenance::update::{self, PendingUpdates, Request};
 use crate::maintenance::{self, idle, reboots};
@@ -107,6 +107,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             reboot: updates.reboot.pending,
             reboot_after: updates.reboot_after,
             boot_problems,
+            zfs_problems: zpool::problems(node),
             unfinished: updates.unfinished,
             is_due,
             has_monitor,

@@ -56,6 +56,8 @@ pub struct Output {
     /// Reasons why the node may not boot: GRUB was installed since the last boot, but an EFI partition still has
     /// another version.
     pub boot_problems: Vec<String>,
+    /// Problems of the node's ZFS pools: a pool is degraded, suspended, damaged, resilvering or full.
+    pub zfs_problems: Vec<String>,
     /// Packages that an earlier update left half-configured.
     pub unfinished: Vec<String>,
     /// Whether the node has pending updates, needs a reboot, or has RV(is_interrupted) set.

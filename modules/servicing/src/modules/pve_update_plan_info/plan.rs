@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::spec::{Args, Output};
 use crate::maintenance::pending_network::PENDING_NETWORK;
+use crate::maintenance::{ZFS_FORECAST, zfs_refusal};
 use crate::modules::pve_maintenance::spec::IGNORABLE;
 
 /// Maximum number of package names in a node's report line.
@@ -33,6 +34,7 @@ struct Updates {
     unfinished: Vec<String>,
     reboot: Vec<String>,
     reboot_after: Vec<String>,
+    zfs_problems: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -64,6 +66,13 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Output> {
         );
         let needs_update = !updates.packages.is_empty() || !updates.unfinished.is_empty();
         if is_due && (needs_update || updates.is_interrupted || settings.reboot) {
+            // The maintenance checks do not see a node that keeps its guests.
+            let accepts_risk = settings.ignore.iter().any(|id| id.trim() == ZFS_FORECAST);
+            ensure!(
+                updates.zfs_problems.is_empty() || accepts_risk,
+                "nothing was changed: {}",
+                zfs_refusal(name, &updates.zfs_problems.join("; "))
+            );
             let rank = (!updates.is_interrupted, !updates.drops_guest_uids(), !updates.has_monitor);
             due_nodes.push((rank, name.clone()));
             // A node that an earlier run has evacuated must be returned to service.
@@ -240,6 +249,17 @@ mod tests {
         assert_eq!(rebooting.evacuated, ["b", "c", "a", "e", "d"]);
         assert_eq!(rebooting.report[4], "a: up to date; reboot: pve_update_reboot is always");
         assert!(!rebooting.ignore["c"].packages.contains(&"quorum-forecast".to_owned()));
+    }
+
+    #[test]
+    fn unhealthy_pool_stops_the_update_only_if_its_node_is_due() {
+        let plan_with = |name: &str, ignored: &str| {
+            let mut args = Args { ignore: vec![ignored.to_owned()], ..args() };
+            args.updates[name]["zfs_problems"] = json!(["ZFS pool tank is DEGRADED"]);
+            plan(&args)
+        };
+        assert!(plan_with("e", "").unwrap_err().to_string().contains("on e, ZFS pool tank is DEGRADED"));
+        assert!(plan_with("e", "zfs-forecast").is_ok() && plan_with("a", "").is_ok());
     }
 
     #[test]
