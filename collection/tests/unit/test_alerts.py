@@ -180,6 +180,11 @@ FORMER = {
     "PveFilesDown": Case(check("pve2", "in-cluster"), "PveFilesDown@pve2"),
     "PveCheckFailed": Case(check("pve2", "services-enabled"), "PveCheckFailed@pve2"),
     "PveCheckFailed, replication": Case(check("pve2", "replication-fresh"), "PveCheckFailed@pve2"),
+    "PveCheckFailed, ZFS": Case(check("pve2", "zfs-pools", "warning"), "PveCheckFailed@pve2"),
+    "PveZfsPoolSuspended": Case(
+        check("pve2", "zfs-pools", "warning") | {on("pve2", "sddc_pve_zfs_pool_suspended", pool="tank"): 1},
+        "PveZfsPoolSuspended@pve2",
+    ),
     "PveCheckFailed, one link": Case(check("pve2", "ha-networks", "warning"), "PveCheckFailed@pve2"),
     "PveCheckFailed, certificate": Case(certificate("pveproxy-ssl.pem", 20), "PveCheckFailed@pve1"),
     "CephHealthError": Case(health("MGR_MODULE_ERROR", severity="HEALTH_ERR"), "CephHealthError", 11),

@@ -196,6 +196,7 @@ groups:
           unless on (cluster, node) sddc_pve_votes_present < sddc_pve_votes_needed
           unless on (cluster, node) sddc_pve:node_away)
           unless on (cluster, check) (sddc_pve_check_failed{check=~"ha-.*|config-current|replication-fresh"} and on (cluster) sddc_pve:node_awaited)
+          unless on (cluster, node, check) (sddc_pve_check_failed{check="zfs-pools"} and on (cluster, node) sddc_pve_zfs_pool_suspended)
           or sddc_pve:check_failing and on (cluster, node) sddc_pve:scrape_missed
 
       # The time at which the first node reported the failure.
@@ -236,6 +237,13 @@ groups:
         annotations:
           summary: "The root file system of {{ $labels.node }} is almost full: {{ $value | humanizePercentage }} free"
           description: Free up space, for example in /var/log or /var/lib/vz, or with "apt-get clean". A node with a full disk drops out of its cluster.
+
+      - alert: PveZfsPoolSuspended
+        expr: max by (cluster, node, pool) (last_over_time(sddc_pve_zfs_pool_suspended[2m]))
+        labels: {severity: critical}
+        annotations:
+          summary: "ZFS pool {{ $labels.pool }} on {{ $labels.node }} is suspended: its guests hang, and HA does not move them"
+          description: Reconnect the pool's disks and run "zpool clear {{ $labels.pool }}", or power the node off.
 
       - record: sddc_pve:bond_degraded
         expr: >-

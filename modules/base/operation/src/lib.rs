@@ -33,8 +33,8 @@ pub use journal::{Journal, State, Step};
 pub use kind::{Kind, Operation, RemoteRollback};
 pub use run::Run;
 pub use unit::{
-    COMMAND, INSTALLER, NAME as UNIT, install, install_as, installer_path, program_path, run_unit,
-    wait_until_unloaded,
+    COMMAND, INSTALLER, NAME as UNIT, install, install_as, installer_path, is_installed, program_path,
+    run_unit, wait_until_unloaded,
 };
 
 const LOCK: &str = "/run/sddc-pve/operation.lock";

@@ -206,6 +206,13 @@ pub fn install(node: &Node) -> anyhow::Result<String> {
     install_as(node, "pve")
 }
 
+/// Returns whether the installed binary is the running one. Its path is the same in every release.
+pub fn is_installed(node: &Node) -> anyhow::Result<bool> {
+    let Some(source) = node.current_exe() else { return Ok(true) };
+    let read = |path: &str| node.files().read(path).with_context(|| format!("cannot read {path:?}"));
+    Ok(node.exists(&program_path()) && read(&program_path())? == read(&source)?)
+}
+
 /// Like [`install`], but with the given file name.
 pub fn install_as(node: &Node, name: &str) -> anyhow::Result<String> {
     let path = format!("{PROGRAM_DIR}/{name}");

@@ -135,6 +135,14 @@ pub(super) fn render_accepted_absences(facts: &NodeFacts, ignore: &[String]) -> 
     metrics.0
 }
 
+/// Renders the suspended ZFS pools. Unlike the finding of `zfs-pools`, they cannot be ignored.
+pub(super) fn render_suspended_pools(pools: Vec<String>) -> String {
+    let mut metrics = MetricsText::default();
+    let values = pools.into_iter().map(|pool| (vec![("pool", pool)], 1.0));
+    metrics.add("zfs_pool_suspended", "Whether a ZFS pool has suspended its I/O.", values);
+    metrics.0
+}
+
 fn add_member_metrics(metrics: &mut MetricsText, facts: &NodeFacts, out_of_service: &BTreeSet<String>) {
     let Some(cluster) = &facts.cluster else { return };
     let in_maintenance = cluster.nodes.iter().map(|node| {

@@ -12,7 +12,7 @@ use anyhow::ensure;
 use host::{Cmd, FileMode, Node};
 use observe::gather::add_latencies;
 use servicing::maintenance;
-use tools::{services, time_sync};
+use tools::{services, time_sync, zpool};
 
 use crate::validate::{self, Expected};
 
@@ -66,7 +66,8 @@ pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
     });
     let duration = node.monotonic().saturating_sub(started);
     let metrics = metrics::render(&inspection, &out_of_service, offset, duration, node.now())
-        + &metrics::render_accepted_absences(&inspection.facts, &expected.ignore);
+        + &metrics::render_accepted_absences(&inspection.facts, &expected.ignore)
+        + &metrics::render_suspended_pools(zpool::suspended(node)?);
     node.write(METRICS_FILE, metrics.as_bytes(), FileMode::Public).map(drop)
 }
 
@@ -97,7 +98,9 @@ pub fn is_set_up(node: &Node, interval: u64, ignore: &[String]) -> anyhow::Resul
         }
     }
     let timer = services::query(node, &[&format!("{UNIT}.timer")], COMMAND_TIMEOUT)?;
-    Ok(timer.values().all(|timer| timer.is_active() && timer.is_enabled()) && node.exists(METRICS_FILE))
+    Ok(timer.values().all(|timer| timer.is_active() && timer.is_enabled())
+        && node.exists(METRICS_FILE)
+        && operation::is_installed(node)?)
 }
 
 /// Returns the paths of the unit files and the metrics file.

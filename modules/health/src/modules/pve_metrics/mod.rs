@@ -197,6 +197,17 @@ mod tests {
     }
 
     #[test]
+    fn the_timer_gets_the_binary_of_a_new_release() {
+        let fake = with_exporter();
+        fake.machine().own_program = Some("/running".to_owned());
+        for binary in ["\x7fELF old", "\x7fELF new"] {
+            fake.write("/running", binary);
+            assert!(run_reports_change(&fake, json!({})) && !run_reports_change(&fake, json!({})));
+            assert_eq!(fake.machine().read(&operation::program_path()), binary);
+        }
+    }
+
+    #[test]
     fn invalid_interval_is_refused() {
         let fake = with_exporter();
         for interval in [0, 9, 121, -60] {
