@@ -53,7 +53,7 @@ pub fn lint(project: &Project) -> Result<()> {
             .args(["--strict", "--ignore-missing-imports", "--follow-imports=silent"])
             .args(["--explicit-package-bases", "--no-incremental", "--cache-dir=/dev/null"])
     };
-    mypy().arg("hatch_build.py").run()?;
+    mypy().args(["hatch_build.py", "lab/proof/bench/race.py"]).run()?;
     mypy()
         .args(
             ["plugin_utils", "action", "callback", "filter", "lookup"]
