@@ -25,6 +25,8 @@ pub const STAGED_VARIABLE: &str = "SDDC_PVE_STAGED";
 pub const PROGRAMS: [&str; 3] = [NODE_PROGRAM, "pve-provision", LAB_PROGRAM];
 /// The name of the binary that contains the lab modules and the emulator.
 pub const LAB_PROGRAM: &str = "pve-lab-host";
+/// The name of the binary that renders the documentation of the modules. It is not part of the collection.
+pub const DOCS_PROGRAM: &str = "module-docs";
 /// Maximum size of the `pve` binary in bytes. The binary is copied to each node once.
 const MAX_SIZE: usize = 13_000_000;
 const STATIC_FLAG: &str = "-Ctarget-feature=+crt-static";
@@ -80,9 +82,8 @@ pub fn build_program(project: &Project, program: &'static str, target: Option<&s
     Ok(binary)
 }
 
-/// Returns a cargo command for the development build, which is unoptimised and static and covers the whole workspace.
-/// The unit tests, the binaries that tests stage, the emulator and the lab tools all come from this build, so that no
-/// crate is compiled twice.
+/// Returns a cargo command for the development build, which is unoptimised and static. It enables the features of
+/// the whole workspace, whichever targets it builds, so that no crate is compiled twice.
 pub fn dev_cargo(project: &Project, command: &str) -> Result<Cmd> {
     tool::require_linker()?;
     // Procedural macros cannot be static, and cargo withholds the flag from them only if a target is specified.
@@ -98,16 +99,20 @@ pub fn dev_binary(project: &Project, name: &str) -> Result<PathBuf> {
     Ok(project.cargo_target().join(host_triple()?).join("debug").join(name))
 }
 
-/// Builds all binaries and examples for the tests, once per process. Including the examples enables the crate features
-/// that the unit tests need.
+/// Builds the binaries that the collection and the lab need, once per process.
 pub fn ensure_dev_build(project: &Project) -> Result<()> {
     static IS_BUILT: Mutex<bool> = Mutex::new(false);
     let mut is_built = IS_BUILT.lock().unwrap_or_else(PoisonError::into_inner);
     if !*is_built && !was_just_built(project) {
-        dev_cargo(project, "build")?.args(["--bins", "--examples"]).run()?;
+        build_for_staging(project)?.arg("--bin=proof").run()?;
         *is_built = true;
     }
     Ok(())
+}
+
+fn build_for_staging(project: &Project) -> Result<Cmd> {
+    let programs = PROGRAMS.into_iter().chain([DOCS_PROGRAM]).map(|program| format!("--bin={program}"));
+    Ok(dev_cargo(project, "build")?.args(programs))
 }
 
 /// Builds the collection's binaries for the tests. They are large and slow, and unused code is not removed.
@@ -116,14 +121,13 @@ pub fn for_tests(project: &Project) -> Result<Vec<Binary>> {
     PROGRAMS.into_iter().map(|program| inspect_binary(program, dev_binary(project, program)?)).collect()
 }
 
-/// Builds the collection's binaries and the `docs` example for an installation from source. The user is waiting, so
-/// this is a single build that optimises each crate separately.
+/// Builds the collection's binaries and [`DOCS_PROGRAM`] for an installation from source. The user is waiting, so this
+/// is a single build that optimises each crate separately.
 pub fn for_source_install(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
-    let programs = PROGRAMS.into_iter().flat_map(|program| ["--bin", program]);
-    dev_cargo(project, "build")?.args(["--profile", "pip", "--example", "docs"]).args(programs).run()?;
+    build_for_staging(project)?.arg("--profile=pip").run()?;
     let output_dir = project.cargo_target().join(host_triple()?).join("pip");
     let binaries = PROGRAMS.into_iter().map(|program| inspect_binary(program, output_dir.join(program)));
-    Ok((binaries.collect::<Result<_>>()?, output_dir.join("examples/docs")))
+    Ok((binaries.collect::<Result<_>>()?, output_dir.join(DOCS_PROGRAM)))
 }
 
 /// Builds only the `pve` binary in a checkout of an earlier release, and the `docs` example if the release generates
@@ -139,10 +143,16 @@ pub fn for_earlier_release(project: &Project) -> Result<Binary> {
 
 /// Builds one of the workspace's examples, and returns its path.
 pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
-    if !was_just_built(project) {
-        dev_cargo(project, "build")?.args(["--example", name]).run()?;
-    }
+    dev_cargo(project, "build")?.args(["--example", name]).run()?;
     dev_binary(project, &format!("examples/{name}"))
+}
+
+/// Builds one of the workspace's binaries, and returns its path.
+pub fn binary(project: &Project, name: &str) -> Result<PathBuf> {
+    if !was_just_built(project) {
+        dev_cargo(project, "build")?.args(["--bin", name]).run()?;
+    }
+    dev_binary(project, name)
 }
 
 /// Returns the name of the crate that contains a binary.

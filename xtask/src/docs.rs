@@ -24,9 +24,9 @@ struct Rendered {
     renamed: BTreeMap<String, String>,
 }
 
-/// Runs the built `docs` example and returns the generated files, with paths relative to the collection root.
-pub fn files(example: &Path) -> Result<BTreeMap<PathBuf, Entry>> {
-    let Rendered { modules, renamed } = render(example)?;
+/// Runs `module-docs` and returns the generated files, with paths relative to the collection root.
+pub fn files(program: &Path) -> Result<BTreeMap<PathBuf, Entry>> {
+    let Rendered { modules, renamed } = render(program)?;
     let texts = generated_files(&modules, &renamed).into_iter();
     // These links let users copy a module into a role under its former name.
     let links = renamed
@@ -35,8 +35,8 @@ pub fn files(example: &Path) -> Result<BTreeMap<PathBuf, Entry>> {
     Ok(texts.map(|(path, text)| (path, Entry::Text(text))).chain(links).collect())
 }
 
-fn render(example: &Path) -> Result<Rendered> {
-    serde_json::from_str(&Cmd::new(example).read()?).context("can't parse the output of the docs example")
+fn render(program: &Path) -> Result<Rendered> {
+    serde_json::from_str(&Cmd::new(program).read()?).context("can't parse the output of module-docs")
 }
 
 fn generated_files(

@@ -9,10 +9,7 @@ use crate::project::Project;
 
 /// Builds the binary if necessary, and returns a command that runs it.
 pub fn program(project: &Project) -> Result<Cmd> {
-    if !build::was_just_built(project) {
-        build::dev_cargo(project, "build")?.args(["--bin", "proof"]).run()?;
-    }
-    Ok(Cmd::new(build::dev_binary(project, "proof")?))
+    Ok(Cmd::new(build::binary(project, "proof")?))
 }
 
 /// Replaces this process with `proof`, which takes over the terminal, signals and exit status. Returns only if it

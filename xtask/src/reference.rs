@@ -1,5 +1,5 @@
 //! `cargo xtask docs`: generates the reference pages. Modules and variables come from `ansible-doc` on the staged collection, and
-//! checks come from the `docs` example.
+//! checks come from `module-docs`.
 
 mod modules;
 
@@ -57,7 +57,7 @@ struct Role {
     entry_points: BTreeMap<String, Doc>,
 }
 
-/// The check descriptions in the `docs` example's output.
+/// The check descriptions in the output of `module-docs`.
 #[derive(Deserialize)]
 struct DocsOutput {
     checks: Vec<CheckTable>,
@@ -115,9 +115,9 @@ fn pages(project: &Project) -> Result<BTreeMap<String, String>> {
     stage::for_tests(project)?;
     venv::ensure(project)?;
     let mut pages = modules::pages(&ansible_docs(project, "module")?)?;
-    let output = Cmd::new(build::example(project, "docs")?).read()?;
+    let output = Cmd::new(build::binary(project, build::DOCS_PROGRAM)?).read()?;
     let DocsOutput { checks, checklist_ids } =
-        serde_json::from_str(&output).context("can't parse the output of the docs example")?;
+        serde_json::from_str(&output).context("can't parse the output of module-docs")?;
     let others = [
         ("docs/variables.md", render_variables(&ansible_docs(project, "role")?)),
         ("docs/checks.md", render_checks(&checks)),

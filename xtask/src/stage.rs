@@ -94,15 +94,15 @@ pub fn earlier_release(project: &Project) -> Result<()> {
 
 /// Assembles the collection of a checkout with the given binaries.
 fn assemble(project: &Project, binaries: Vec<Binary>) -> Result<()> {
-    assemble_with(project, binaries, || build::example(project, "docs"))
+    assemble_with(project, binaries, || build::binary(project, build::DOCS_PROGRAM))
 }
 
 fn assemble_with(
     project: &Project,
     binaries: Vec<Binary>,
-    build_docs_example: impl FnOnce() -> Result<PathBuf>,
+    build_docs_program: impl FnOnce() -> Result<PathBuf>,
 ) -> Result<()> {
-    let mut tree = collection_tree(project, binaries, build_docs_example)?;
+    let mut tree = collection_tree(project, binaries, build_docs_program)?;
     tree.put(licences::FILE, Entry::Text(licences::text(project)?));
     install(project, tree)
 }
@@ -110,7 +110,7 @@ fn assemble_with(
 fn collection_tree(
     project: &Project,
     binaries: Vec<Binary>,
-    build_docs_example: impl FnOnce() -> Result<PathBuf>,
+    build_docs_program: impl FnOnce() -> Result<PathBuf>,
 ) -> Result<Tree> {
     let mut tree = Tree::default();
     tree.put_directory(Path::new(""), &project.path("collection"))?;
@@ -124,7 +124,7 @@ fn collection_tree(
     put_pages(project, &mut tree)?;
     // Before 1.0.0, the files derived from the module specs are already part of the sources.
     if modules(&tree).is_empty() {
-        for (destination, entry) in docs::files(&build_docs_example()?)? {
+        for (destination, entry) in docs::files(&build_docs_program()?)? {
             // An action plugin that does more than run its module is hand-written, so it must not be replaced.
             if !tree.paths().any(|path| path == destination) {
                 tree.put(destination, entry);

@@ -153,7 +153,7 @@ pub fn open(project: &Project) -> Result<Lab<'_>> {
 fn recipe(project: &Project) -> Recipe<'_> {
     Recipe::new(|| {
         build::ensure_dev_build(project)?;
-        build::dev_binary(project, "pve-lab")
+        build::dev_binary(project, build::LAB_PROGRAM)
     })
 }
 
