@@ -56,11 +56,14 @@ class Node:
     def start_poller(self, count: int) -> subprocess.Popen[bytes]:
         """Keep `is_ready` up to date. One login serves for all polls, so that they cost little."""
         loop = f"while :; do {IS_READY.format(count=count)}; echo $? || exit; sleep {POLL_SECONDS}; done"
-        poller = subprocess.Popen(self.ssh(loop), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)  # noqa: S603
+        # ssh would make an inherited stream non-blocking, which Ansible refuses.
+        poller = subprocess.Popen(self.ssh(loop), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)  # noqa: S603
 
         def follow() -> None:
             for line in poller.stdout or []:
                 self.is_ready = line == b"0\n"
+                if not line.strip().isdigit():
+                    sys.stderr.write(f"{self.address}: {line.decode()}")
 
         Thread(target=follow, daemon=True).start()
         return poller
