@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF};
-use host::FileMode;
+use host::{Cmd, FileMode, Node, RunError};
 use operation::Run;
 use operation::snapshot::Snapshot;
 use tools::services;
@@ -16,6 +16,8 @@ use crate::credential::seal::JoinData;
 use crate::guests::staging;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
+/// pmxcfs stops two threads in turn, and each of them checks once a second whether it should (pmxcfs: server.c, loop.c).
+const PMXCFS_STOP_TIME: Duration = Duration::from_secs(3);
 
 pub(super) fn run(
     run: &mut Run<'_>,
@@ -69,8 +71,7 @@ fn install_configuration(run: &mut Run<'_>, join_data: JoinData) -> anyhow::Resu
 fn clear_database(run: &mut Run<'_>) -> anyhow::Result<()> {
     run.step("stop pve-cluster", |run| {
         run.mark("pmxcfs", "stopped")?;
-        services::systemctl(run.node, &["stop", "pve-cluster"], SERVICE_TIMEOUT)?;
-        Ok(((), String::new()))
+        Ok(((), stop_pmxcfs(run.node)?))
     })?;
     run.step("back up and remove the database", |run| {
         let id = run.id().to_owned();
@@ -87,4 +88,20 @@ fn clear_database(run: &mut Run<'_>) -> anyhow::Result<()> {
         }
         Ok(((), backup))
     })
+}
+
+/// Stops pmxcfs, and returns a note if it had to be killed. It sometimes hangs after it has unmounted /etc/pve, and systemd
+/// would only kill it after ten seconds. By then it accepts no more writes.
+fn stop_pmxcfs(node: &Node) -> anyhow::Result<String> {
+    let stop = |timeout| services::systemctl(node, &["stop", "pve-cluster"], timeout);
+    match stop(PMXCFS_STOP_TIME) {
+        Err(error) if matches!(error.downcast_ref(), Some(RunError::TimedOut { .. })) => {}
+        result => return result.map(|()| String::new()),
+    }
+    // The command fails if pmxcfs has exited in the meantime.
+    let kill = Cmd::new("systemctl", ["kill", "--signal=KILL", "pve-cluster"], SERVICE_TIMEOUT);
+    let was_killed = !node.is_pmxcfs_mounted() && node.run(&kill)?.is_success();
+    stop(SERVICE_TIMEOUT)?;
+    Ok(if was_killed { "pmxcfs did not exit after unmounting /etc/pve, and was killed" } else { "" }
+        .to_owned())
 }

@@ -184,6 +184,28 @@ fn api_restart_is_only_triggered_without_wait_for_api() {
 }
 
 #[test]
+fn a_pmxcfs_that_is_slow_to_stop_is_killed_only_after_it_has_unmounted() {
+    for has_unmounted in [true, false] {
+        let fake = joiner();
+        let args = brokered_args(&fake);
+        let mut is_first = true;
+        fake.on(move |machine, cmd| {
+            (cmd.line() == "systemctl stop pve-cluster" && std::mem::take(&mut is_first)).then(|| {
+                if has_unmounted {
+                    machine.stop("pve-cluster.service");
+                }
+                Err(host::RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() })
+            })
+        });
+        let result = call(&fake, args);
+        assert_eq!(result["members"], json!(["pve1", "pve2"]), "{result:?}");
+        let was_killed = fake.calls().contains(&"systemctl kill --signal=KILL pve-cluster".to_owned());
+        let is_reported = result["steps"].to_string().contains("and was killed");
+        assert_eq!((was_killed, is_reported), (has_unmounted, has_unmounted));
+    }
+}
+
+#[test]
 fn api_join_passes_the_password_on_standard_input_only() {
     let fake = api_joiner();
     let first = call(&fake, api_args());
