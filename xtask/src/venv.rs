@@ -10,6 +10,8 @@ use crate::project::Project;
 use crate::tool;
 
 const REQUIREMENTS: &str = "xtask/requirements.txt";
+/// The file in the environment that holds the requirements from which ansible-core was installed.
+const ANSIBLE_MARKER: &str = "ansible-from.txt";
 
 /// The packages that are compiled to bytecode in advance, because some tests run Ansible without permission to write
 /// bytecode files. Compiling all packages would take longer than installing them.
@@ -27,26 +29,40 @@ pub fn run(project: &Project, _args: &[String]) -> Result<()> {
 
 /// Creates the environment, unless it already exists and was created from the same requirements.
 pub fn ensure(project: &Project) -> Result<()> {
+    install(project, "made-from.txt", &["--no-deps", "--requirement"])
+}
+
+/// Like [`ensure`], but installs only ansible-core and its dependencies, which are enough to run playbooks.
+pub fn ensure_ansible(project: &Project) -> Result<()> {
+    install(project, ANSIBLE_MARKER, &["ansible-core", "--constraint"])
+}
+
+/// Runs pip with `selection` and the path of the requirements, unless the file `marker` shows that this has been done.
+fn install(project: &Project, marker: &str, selection: &[&str]) -> Result<()> {
     let requirements = fs::read_to_string(project.path(REQUIREMENTS)).context(REQUIREMENTS)?;
     let venv = project.venv();
-    // The marker is written last, so it is missing if the creation of the environment was interrupted.
-    let marker = venv.join("made-from.txt");
-    if fs::read_to_string(&marker).is_ok_and(|installed| installed == requirements)
-        && venv.join("bin/python").exists()
-    {
+    let is_current = |marker: &str| {
+        fs::read_to_string(venv.join(marker)).is_ok_and(|installed| installed == requirements)
+            && venv.join("bin/python").exists()
+    };
+    if is_current(marker) {
         return Ok(());
     }
-    let python = tool::python()?;
-    eprintln!("creating {} from {REQUIREMENTS} (takes about a minute)", venv.display());
-    Cmd::new(python).args(["-m", "venv", "--clear"]).arg(&venv).run()?;
+    eprintln!("installing packages from {REQUIREMENTS} into {}", venv.display());
+    if !is_current(ANSIBLE_MARKER) {
+        Cmd::new(tool::python()?).args(["-m", "venv", "--clear"]).arg(&venv).run()?;
+    }
     Cmd::new(project.venv_program("python"))
-        .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"])
-        .arg("--no-compile")
-        .arg("--requirement")
+        .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"])
+        .args(selection)
         .arg(project.path(REQUIREMENTS))
         .run()?;
     Cmd::new(project.venv_program("python")).args(["-c", COMPILE_SCRIPT]).args(ALWAYS_IMPORTED).run()?;
-    fs::write(&marker, requirements).with_context(|| format!("can't write {}", marker.display()))
+    // The markers are written last, so they are missing if the installation was interrupted.
+    for path in [ANSIBLE_MARKER, marker].map(|name| venv.join(name)) {
+        fs::write(&path, &requirements).with_context(|| format!("can't write {}", path.display()))?;
+    }
+    Ok(())
 }
 
 /// Returns a command for a program in the environment. It runs in the root of the checkout, with the environment first

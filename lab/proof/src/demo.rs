@@ -28,8 +28,10 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         "in parallel: build the collection, install ansible-core, build the nodes' Debian image",
         || {
             thread::scope(|threads| {
-                let handles =
-                    [threads.spawn(|| venv::ensure(project)), threads.spawn(|| lab.ensure_base_layer())];
+                let handles = [
+                    threads.spawn(|| venv::ensure_ansible(project)),
+                    threads.spawn(|| lab.ensure_base_layer()),
+                ];
                 stage::for_tests(project)?;
                 handles
                     .into_iter()
