@@ -10,7 +10,7 @@ mod licences;
 pub mod long_tests;
 pub mod newcomer;
 pub mod package;
-mod pages;
+pub mod pages;
 pub mod project;
 pub mod reference;
 pub mod report;

@@ -35,14 +35,14 @@ cargo xtask COMMAND
   lab COMMAND               manage the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
 
   build [--target TRIPLE]   build the static binary `pve`, and check its size and linkage
-  docs                      generate the reference pages in docs/: modules, variables and checks
+  docs                      generate the references in docs/, and the roles' READMEs
   stage [--target TRIPLE…]  assemble the collection in target/collections, as it is shipped
   stage --quick | --pip     assemble it with the binaries that the tests use, or those that pip builds
   package                   build the wheel and the Galaxy tarball in target/packages
   release                   build the packages, but only if every long test has passed with this version
   venv                      install ansible-core, Molecule and the linters in target/venv
   tidy                      check the invariants that can be verified from the sources alone
-  simulate ARGS…            run fault cases on a simulated cluster, or replay one (docs/crash-safety.md)
+  simulate ARGS…            run fault cases on a simulated cluster, or replay one (docs/contributing/simulator.md)
   bench [--write [ROUNDS]]  measure the cost of a task for each way of delivering a module (BENCHMARKS.md)
   soak [--rounds N]         form, add, rejoin, remove and reset 50 times to find leaks; resumable
   large [--write]           measure the controller's load for site.yml with up to 50 simulated nodes (BENCHMARKS.md)

@@ -4,13 +4,16 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
 use crate::command::Cmd;
 use crate::project::Project;
 use crate::tree::{self, list};
 use crate::{build, stage, venv};
+
+/// The size of the largest tarball that Ansible Galaxy accepts, in bytes.
+const GALAXY_LIMIT: u64 = 20_000_000;
 
 /// The paths of the built packages.
 pub struct Packages {
@@ -27,9 +30,20 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     }
     stage::run(project, &[])?;
     let packages = package(project, &project.target().join("packages"))?;
-    for path in [packages.wheel, packages.tarball] {
-        println!("{}: {:.2} MB", path.display(), fs::metadata(&path)?.len() as f64 / 1e6);
+    for path in [&packages.wheel, &packages.tarball] {
+        println!("{}: {:.2} MB", path.display(), fs::metadata(path)?.len() as f64 / 1e6);
     }
+    ensure_fits_galaxy(&packages.tarball)
+}
+
+/// Fails if the tarball is too large for Galaxy. Only a tarball with the optimised binaries is expected to fit.
+pub fn ensure_fits_galaxy(tarball: &Path) -> Result<()> {
+    let size = fs::metadata(tarball).with_context(|| format!("can't read {}", tarball.display()))?.len();
+    ensure!(
+        size <= GALAXY_LIMIT,
+        "{} has {size} bytes, and Galaxy accepts at most {GALAXY_LIMIT}: make the binaries smaller",
+        tarball.display()
+    );
     Ok(())
 }
 
@@ -124,6 +138,15 @@ fn sort_files(unpacked: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tarball_of_more_than_20_mb_is_refused() {
+        let tarball = tempfile::NamedTempFile::new().unwrap();
+        tarball.as_file().set_len(20_000_000).unwrap();
+        ensure_fits_galaxy(tarball.path()).unwrap();
+        tarball.as_file().set_len(20_000_001).unwrap();
+        assert!(ensure_fits_galaxy(tarball.path()).unwrap_err().to_string().contains("has 20000001 bytes"));
+    }
 
     #[test]
     fn the_file_list_is_sorted_and_its_checksum_is_updated() {

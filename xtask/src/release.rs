@@ -1,15 +1,30 @@
 //! `cargo xtask release`: builds the packages, but only if every long test has passed with this version.
 
-use anyhow::{Result, ensure};
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
 use xtask::long_tests::{self, LongTest, VERSION};
-use xtask::package;
 use xtask::project::Project;
+use xtask::{package, pages};
 
 /// Runs the `release` command.
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask release");
-    require_current(&long_tests::read(project)?, VERSION)?;
-    package::run(project, &[])
+    let galaxy = fs::read_to_string(project.path("collection/galaxy.yml")).context("galaxy.yml")?;
+    let result =
+        require_current(&long_tests::read(project)?, VERSION).and_then(|()| package::run(project, &[]));
+    // The warning comes last, so that the output of the build does not bury it.
+    if let Some(warning) = repository_warning(&galaxy) {
+        eprintln!("warning: {warning}");
+    }
+    result
+}
+
+fn repository_warning(galaxy: &str) -> Option<&'static str> {
+    pages::repository(galaxy).is_none().then_some(
+        "`repository` in collection/galaxy.yml is a placeholder, so Galaxy would link to an address that does not exist: \
+         set it and build again before you publish the packages",
+    )
 }
 
 fn require_current(tests: &[LongTest], version: &str) -> Result<()> {
@@ -29,6 +44,12 @@ fn require_current(tests: &[LongTest], version: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_placeholder_repository_causes_a_warning() {
+        assert!(repository_warning("repository: https://example.org/sddc/pve\n").is_some());
+        assert_eq!(repository_warning("repository: https://git.test/r\n"), None);
+    }
 
     #[test]
     fn one_stale_test_blocks_a_release() {

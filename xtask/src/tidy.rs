@@ -45,6 +45,7 @@ const RULES: &[Rule] = &[
     Rule { name: "few-template-programs", check: ansible::few_template_programs },
     Rule { name: "role-variables-declared", check: ansible::role_variables_declared },
     Rule { name: "links-lead-somewhere", check: documents::links_resolve },
+    Rule { name: "named-pages-exist", check: documents::named_pages_exist },
     Rule { name: "values-escaped", check: templates::values_escaped },
     Rule { name: "short-messages", check: messages::short_messages },
     Rule { name: "named-things-exist", check: messages::names_exist },

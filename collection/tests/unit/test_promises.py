@@ -34,7 +34,7 @@ CORRECTED_DEFAULTS = {
 }
 # A playbook has no argument specs: its variables are the names in its code that are not a module's or role's.
 PLAYBOOK_VARIABLE = re.compile(r"#.*|(?<![\w.])(pve_\w*[a-z0-9])\b")
-# docs/promises.md leaves it out.
+# docs/compatibility.md leaves it out.
 NOT_PROMISED = re.compile(r"pve_site\b")
 # What a person or sudoers gives the program `pve`, and words of its answer. None changes anything.
 COMMANDS = {

@@ -62,6 +62,7 @@ mod recover;
 mod refusals;
 mod report;
 mod rollback;
+mod runbooks;
 mod secrets;
 mod simulated;
 mod ssh;
@@ -370,6 +371,7 @@ const LISTS: &[&[Scenario]] = &[
     examples::SCENARIOS,
     recommended_commands::SCENARIOS,
     documented::SCENARIOS,
+    runbooks::SCENARIOS,
     tutorial::SCENARIOS,
     cross_check::SCENARIOS,
     concurrent_controllers::SCENARIOS,

@@ -121,7 +121,7 @@ pub fn cluster_files(node: &Node) -> anyhow::Result<ClusterFiles> {
     while let Some(directory) = directories.pop() {
         for name in node.pmxcfs().list(&directory)? {
             let path = format!("{directory}/{name}");
-            // These have no meaning without the running cluster. docs/stored-formats.md lists them.
+            // These have no meaning without the running cluster. docs/backup.md lists them.
             if matches!(etc_pve::kind(&path), Some(Kind::Generated | Kind::Lock | Kind::Status)) {
                 continue;
             }

@@ -22,7 +22,7 @@ pub const REFUSALS: &[Check] = &[
         "ceph-hosts",
         "Enough nodes with OSDs remain to hold every replica of the data.",
         "Add OSDs on another node first, or reduce the size of the pool. To [replace a \
-         disk](../collection/roles/ceph/README.md#replace-a-disk), add the new one to `pve_ceph_osds` first.",
+         disk](ceph.md#replace-a-disk), add the new one to `pve_ceph_osds` first.",
         (),
     ),
     Check::mandatory(

@@ -291,7 +291,7 @@ fn canonical_text(section: &Section) -> String {
     format!("Section {{ kind: {:?}, id: {:?}, values: {values:?} }}", section.kind, section.id)
 }
 
-/// Whether a file has no user data, because the cluster has its own or generates it. docs/joining.md lists these files.
+/// Whether a file has no user data, because the cluster has its own or generates it. docs/form-cluster.md lists these files.
 fn is_regenerated(path: &str) -> bool {
     // The join keeps root's keys in /root/.ssh/authorized_keys2.
     path == root_keys::SHARED

@@ -105,7 +105,7 @@ pub fn by_playbook() -> Vec<Table> {
             playbooks: &["recover"],
             title: "Diagnoses",
             text: "With `pve_recover=apply`, the playbook [applies the safe \
-                   remedies](trouble.md#diagnoses-of-recover) and fails if any other diagnosis remains."
+                   remedies](troubleshooting.md#diagnoses-of-recover) and fails if any other diagnosis remains."
                 .into(),
             checks: recovery::DIAGNOSES.to_vec(),
         },

@@ -13,9 +13,9 @@ const USAGE: &str = "usage:
   simulate predict SCENARIO FAULT NODE OPERATION STEP
                                        print as JSON what a fault does at a step of an operation's journal
   simulate effects STEP [SCENARIO…]    run every STEP-th of the cases that have one fault at one effect
-  simulate table STEP                  do that for all scenarios, and write the results to docs/crash-safety.md
+  simulate table STEP                  do that for all scenarios, and write the results to docs/contributing/simulator.md
   simulate seeds FIRST COUNT           run cases that combine several faults";
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/crash-safety.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/contributing/simulator.md");
 const BEGIN: &str = "<!-- simulation:begin -->\n";
 const END: &str = "<!-- simulation:end -->";
 /// The number of cases between two progress reports.

@@ -18,6 +18,10 @@ const INDEX: &str = "# Module reference\n\n\
 const INTERNAL_MODULES: &str = "\n## Internal modules\n\n\
     These modules implement steps of the [playbooks](playbooks.md). Run the playbook instead of calling them directly.\n\n";
 
+/// An option or a result is described only in the index if this many modules document it identically.
+const COMMON_FROM: usize = 10;
+const RESULTS_HEADER: &str = "| field | type | returned | meaning |\n|---|---|---|---|\n";
+
 /// The public modules by task, without their prefix `pve_`.
 const GROUPS: [(&str, &str); 8] = [
     ("Form a cluster", "preflight cluster_create cluster_join cluster_validate"),
@@ -47,17 +51,69 @@ impl Module {
     }
 }
 
+/// The table rows of one option or result, including those of its nested entries.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Rows {
+    /// The text that stands for the rows on a module's page if they are common.
+    label: String,
+    text: String,
+}
+
+/// The options and the results of a module, or those that many modules have in common.
+struct Tables {
+    options: Vec<Rows>,
+    results: Vec<Rows>,
+}
+
+impl Tables {
+    fn of(module: &Module) -> Result<Tables> {
+        Ok(Tables {
+            options: option_rows("", &module.doc["options"])?,
+            results: result_rows("", &module.r#return),
+        })
+    }
+
+    fn common(all: &[Tables]) -> Tables {
+        let frequent = |table: fn(&Tables) -> &[Rows]| {
+            let mut counts: BTreeMap<&Rows, usize> = BTreeMap::new();
+            for rows in all.iter().flat_map(table) {
+                *counts.entry(rows).or_default() += 1;
+            }
+            counts
+                .into_iter()
+                .filter(|(_, count)| *count >= COMMON_FROM)
+                .map(|(rows, _)| rows.clone())
+                .collect()
+        };
+        Tables { options: frequent(|tables| &tables.options), results: frequent(|tables| &tables.results) }
+    }
+}
+
+fn joined<'a>(rows: impl IntoIterator<Item = &'a Rows>) -> String {
+    rows.into_iter().map(|rows| rows.text.as_str()).collect()
+}
+
+/// Returns a module's own rows, and a paragraph that lists its common ones. `kind` is `options` or `results`.
+fn own_and_common(kind: &str, all: &[Rows], common: &[Rows]) -> (String, String) {
+    let (shared, own): (Vec<_>, Vec<_>) = all.iter().partition(|rows| common.contains(rows));
+    let labels = Vec::from_iter(shared.iter().map(|rows| rows.label.as_str())).join(", ");
+    let paragraph = format!("[Common {kind}](../module-reference.md#common-{kind}): {labels}.\n\n");
+    (joined(own), if shared.is_empty() { String::new() } else { paragraph })
+}
+
 /// Returns the text of each page, by path.
 pub(super) fn pages(modules: &BTreeMap<String, Module>) -> Result<BTreeMap<String, String>> {
     let (mut pages, mut index) = (BTreeMap::new(), format!("{GENERATED_NOTICE}{INDEX}"));
     let (internal, public): (BTreeMap<_, _>, BTreeMap<_, _>) =
         modules.iter().partition(|(_, module)| module.summary().starts_with(INTERNAL));
+    let common =
+        Tables::common(&public.values().map(|module| Tables::of(module)).collect::<Result<Vec<_>>>()?);
     for (title, names) in GROUPS {
         index += &format!("\n## {title}\n\n| module | purpose |\n|---|---|\n");
         for name in names.split(' ').map(|name| format!("pve_{name}")) {
             let module = public.get(&name).with_context(|| format!("{name} is not a public module"))?;
             index += &format!("| [`{name}`](modules/{name}.md) | {} |\n", markdown(module.summary()));
-            let text = page(&name, module)?;
+            let text = page(&name, module, &common)?;
             for other in internal.keys() {
                 ensure!(
                     !text.contains(&format!("`{PREFIX}{other}")),
@@ -70,24 +126,27 @@ pub(super) fn pages(modules: &BTreeMap<String, Module>) -> Result<BTreeMap<Strin
     for name in public.keys() {
         ensure!(pages.contains_key(&format!("{DIRECTORY}/{name}.md")), "add {name} to GROUPS in {}", file!());
     }
+    index += &format!("\n## Common options\n\n{}", table("option", joined(&common.options)));
+    index += &format!("\n## Common results\n\n{RESULTS_HEADER}{}", joined(&common.results));
     index += INTERNAL_MODULES;
     index.extend(internal.keys().map(|name| format!("- `{name}`\n")));
     pages.insert("docs/module-reference.md".to_owned(), index);
     Ok(pages)
 }
 
-fn page(name: &str, Module { doc, examples, r#return }: &Module) -> Result<String> {
+fn page(name: &str, module: &Module, common: &Tables) -> Result<String> {
+    let (Module { doc, examples, .. }, tables) = (module, Tables::of(module)?);
     let prose = |text: &str| markdown(text).replace("\\|", "|");
     let paragraphs =
         |value: &Value| String::from_iter(texts(value).iter().map(|text| format!("\n{}\n", prose(text))));
     let mut page = format!("{GENERATED_NOTICE}# {PREFIX}{name}\n");
     page += &[&doc["description"], &doc["requirements"]].map(paragraphs).concat();
     page += &format!("\n## Examples\n\n```yaml\n{}\n```\n", examples.trim().trim_start_matches("---\n"));
-    page += &format!("\n## Options\n\n{}", table("option", option_rows("", &doc["options"])?));
-    page += &format!(
-        "\n## Results\n\n| field | type | returned | meaning |\n|---|---|---|---|\n{}",
-        result_rows("", r#return)
-    );
+    let (rows, shared) = own_and_common("options", &tables.options, &common.options);
+    page += &format!("\n## Options\n\n{shared}{}", table("option", rows));
+    let (rows, shared) = own_and_common("results", &tables.results, &common.results);
+    let results = if rows.is_empty() { table("result", rows) } else { format!("{RESULTS_HEADER}{rows}") };
+    page += &format!("\n## Results\n\n{shared}{results}");
     let check_mode = &doc["attributes"]["check_mode"];
     let support = if check_mode["support"] == "none" { "skipped in" } else { "supported in" };
     page += &format!(
@@ -131,21 +190,25 @@ fn inner_prefix(name: &str, entry: &Value) -> String {
     format!("{name}{}.", if entry["type"] == "list" { "[]" } else { "" })
 }
 
-fn option_rows(prefix: &str, options: &Value) -> Result<String> {
-    let mut rows = String::new();
+fn option_rows(prefix: &str, options: &Value) -> Result<Vec<Rows>> {
+    let mut rows = Vec::new();
     for (name, option, remarks) in entries(prefix, options) {
-        rows += &Opt::deserialize(option)?.row(&name).replace(" |\n", &format!("{remarks} |\n"));
-        rows += &option_rows(&inner_prefix(&name, option), &option["suboptions"])?;
+        let parsed = Opt::deserialize(option)?;
+        let row = parsed.row(&name).replace(" |\n", &format!("{remarks} |\n"));
+        let inner_rows = joined(&option_rows(&inner_prefix(&name, option), &option["suboptions"])?);
+        let label = format!("`{name}`{}", if parsed.required { " (required)" } else { "" });
+        rows.push(Rows { label, text: row + &inner_rows });
     }
     Ok(rows)
 }
 
-fn result_rows(prefix: &str, fields: &Value) -> String {
+fn result_rows(prefix: &str, fields: &Value) -> Vec<Rows> {
     let row = |(name, field, remarks): (String, &Value, String)| {
         let [kind, returned, meaning] =
             ["type", "returned", "description"].map(|key| markdown(&texts(&field[key]).join(" ")));
-        let inner_rows = result_rows(&inner_prefix(&name, field), &field["contains"]);
-        format!("| `{name}` | {kind} | {returned} | {meaning}{remarks} |\n{inner_rows}")
+        let inner_rows = joined(&result_rows(&inner_prefix(&name, field), &field["contains"]));
+        let text = format!("| `{name}` | {kind} | {returned} | {meaning}{remarks} |\n{inner_rows}");
+        Rows { label: format!("`{name}`"), text }
     };
     entries(prefix, fields).map(row).collect()
 }
@@ -168,7 +231,14 @@ mod tests {
             from_value(json!({"doc": doc, "examples": "\n---\n- a: b\n", "return": results})).unwrap()
         };
         let names = GROUPS.iter().flat_map(|(_, names)| names.split(' '));
-        let public = names.map(|name| (format!("pve_{name}"), module("Do")));
+        let public = names.map(|name| {
+            let mut module: Module = module("Do");
+            if name != "ha" {
+                module.doc["options"] = json!({"id": number});
+                module.r#return = json!({"msg": {"description": "Summary."}});
+            }
+            (format!("pve_{name}"), module)
+        });
         public.chain([("pve_plan".to_owned(), module("Internal: plan"))]).collect()
     }
 
@@ -183,6 +253,17 @@ mod tests {
             assert!(pages["docs/modules/pve_ha.md"].contains(text), "{text}");
         }
         assert!(!pages.contains_key("docs/modules/pve_plan.md"));
+    }
+
+    #[test]
+    fn what_many_modules_share_is_described_only_in_the_index() {
+        let pages = pages(&modules("")).unwrap();
+        for text in ["| `id` | int | required | Its number.", "| `msg` |  |  | Summary. |"] {
+            let found =
+                Vec::from_iter(pages.iter().filter(|(_, page)| page.contains(text)).map(|(path, _)| path));
+            assert_eq!(found, ["docs/module-reference.md"]);
+        }
+        assert!(pages["docs/modules/pve_zfs.md"].contains("#common-options): `id` (required).\n"));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use xtask::cannot_run::CannotRun;
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, lab_number, proof, reference, report, stage, tidy, tool, venv};
+use crate::{build, lab_number, package, proof, reference, report, stage, tidy, tool, venv};
 
 /// A queue of tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,7 +109,7 @@ pub const LAYERS: &[Layer] = &[
     staged("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint),
     staged(
         "shipped",
-        "the optimised binaries are static and within their size limit; later tests use them",
+        "the optimised binaries are static, and they and the tarball are small enough; later tests use them",
         shipped,
     ),
     cargo("parsers", "parsers with many more cases and much larger input", parsers),
@@ -231,7 +231,9 @@ pub fn fast_temp_dir() -> PathBuf {
 /// Stages the optimised binaries in place of the development build, for the rest of the run.
 fn shipped(project: &Project) -> Result<()> {
     stage::stage(project, &[None])?;
-    build::run(project, &[])
+    build::run(project, &[])?;
+    let output_dir = project.target().join("shipped-packages");
+    package::ensure_fits_galaxy(&package::package(project, &output_dir)?.tarball)
 }
 
 fn differential(project: &Project) -> Result<()> {

@@ -1,4 +1,4 @@
-//! The rule for links in the documentation.
+//! The rules for links in the documentation, and for the pages that the product names.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +33,32 @@ pub fn links_resolve(sources: &[Source]) -> Vec<Finding> {
     broken.collect()
 }
 
+/// Checks that every page in `docs/` that the product's sources name exists. The packages contain all of these pages.
+pub fn named_pages_exist(sources: &[Source]) -> Vec<Finding> {
+    let is_product = |source: &&Source| {
+        ["modules/", "collection/", "playbooks/", "inventory.example"]
+            .iter()
+            .any(|start| source.path.starts_with(start))
+    };
+    let mut findings = Vec::new();
+    for source in sources.iter().filter(is_product) {
+        for (line, text) in source.lines() {
+            let words = text.split(|c: char| !c.is_alphanumeric() && !"/._-".contains(c));
+            let pages = words
+                .map(|word| word.trim_end_matches('.'))
+                .filter(|word| word.starts_with("docs/") && word.ends_with(".md"));
+            findings.extend(pages.filter(|page| sources.iter().all(|other| other.path != *page)).map(
+                |page| Finding {
+                    path: source.path.clone(),
+                    line,
+                    message: format!("names {page:?}, which does not exist"),
+                },
+            ));
+        }
+    }
+    findings
+}
+
 /// Returns the targets of the links in a line that point into the project.
 fn targets(line: &str) -> impl Iterator<Item = &str> {
     let links = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
@@ -65,6 +91,15 @@ fn headings(page: &Source) -> impl Iterator<Item = String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_page_in_a_message_is_reported() {
+        let source = |path: &str, text: &str| Source { path: path.into(), text: text.into() };
+        let sources =
+            [source("modules/a.rs", "\"see docs/a.md\"\n\"See docs/b.md.\"\n"), source("docs/a.md", "")];
+        let message = "names \"docs/b.md\", which does not exist".to_owned();
+        assert_eq!(named_pages_exist(&sources), [Finding { path: "modules/a.rs".into(), line: 2, message }]);
+    }
 
     #[test]
     fn a_broken_link_is_reported() {

@@ -1,6 +1,6 @@
-//! Runs the documentation as a reader would: every inventory and every `ansible-playbook` command in the README,
-//! `docs/` and the role pages. The commands use an installed package, a separate directory, and only the variables that
-//! the page specifies. A unit test fails if a documented command is not run by any scenario.
+//! Runs the documentation as a reader would: every inventory and every `ansible-playbook` command in the README and
+//! `docs/`. The commands use an installed package, a separate directory, and only the variables that the page
+//! specifies. A unit test fails if a documented command is not run by any scenario.
 
 use std::fs;
 use std::path::Path;
@@ -43,7 +43,7 @@ const fn documented_command(command: &'static str) -> DocumentedCommand {
     DocumentedCommand { command, prepare: |_| Ok(()) }
 }
 
-/// Commands for fresh nodes, with the inventory from `docs/provisioning.md`.
+/// Commands for fresh nodes, with the inventory from `docs/install-on-bare-metal.md`.
 const PROVISIONING: &[DocumentedCommand] = &[
     documented_command("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1 --check"),
     documented_command("ansible-playbook -i hosts.ini sddc.pve.provision"),
@@ -201,7 +201,7 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1,node2,node3", "provision"),
 ];
 
-/// The first table of `docs/trouble.md`: each symptom, its command, and the scenarios that cause exactly this problem
+/// The first table of `docs/troubleshooting.md`: each symptom, its command, and the scenarios that cause exactly this problem
 /// and run the command.
 #[cfg(test)]
 const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
@@ -411,9 +411,9 @@ impl<'s, 'a> Reader<'s, 'a> {
 /// Follows a reader's first steps.
 fn first_steps(ctx: &ScenarioContext<'_>) -> Result<()> {
     let reader = Reader::new(ctx, 3)?;
-    let page = fs::read_to_string(ctx.project.path("docs/provisioning.md"))?;
+    let page = fs::read_to_string(ctx.project.path("docs/install-on-bare-metal.md"))?;
     let documented =
-        inventories(&page).pop().context("docs/provisioning.md does not contain an inventory")?;
+        inventories(&page).pop().context("docs/install-on-bare-metal.md does not contain an inventory")?;
     reader.write_file("hosts.ini", &reader.adapt(&documented)?)?;
     reader.write_file("group_vars/all.yml", "vault_root_password: From the vault\n")?;
     reader.run_commands(PROVISIONING)?;
@@ -449,14 +449,10 @@ fn daily_operations(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// Returns the text of the user documentation, except for the tutorial, which has its own scenario.
 fn pages(root: &Path) -> Result<Vec<String>> {
     let mut paths = vec![root.join("README.md")];
-    for dir in ["docs", "collection/roles"] {
-        paths.extend(
-            tree::list(&root.join(dir))?
-                .into_iter()
-                .filter(|path| path.extension().is_some_and(|extension| extension == "md")),
-        );
-    }
-    paths.retain(|path| !path.ends_with(TUTORIAL));
+    paths.extend(tree::list(&root.join("docs"))?);
+    paths.retain(|path| {
+        path.extension().is_some_and(|extension| extension == "md") && !path.ends_with(TUTORIAL)
+    });
     paths.iter().map(|path| fs::read_to_string(path).with_context(|| path.display().to_string())).collect()
 }
 
@@ -495,7 +491,7 @@ mod tests {
 
     #[test]
     fn every_troubleshooting_row_is_covered_by_a_scenario() {
-        let page = fs::read_to_string(root().join("docs/trouble.md")).unwrap();
+        let page = fs::read_to_string(root().join("docs/troubleshooting.md")).unwrap();
         let table = page.split("\n\n").find(|block| block.starts_with("| Symptom |")).unwrap();
         let rows = table.lines().skip(2).map(|row| {
             let mut cells = row.trim_start_matches("| ").split(" | ");
@@ -513,8 +509,22 @@ mod tests {
     }
 
     #[test]
+    fn table_of_tests_has_one_row_for_each_playbook() {
+        let page = fs::read_to_string(root().join("docs/tested.md")).unwrap();
+        let table = page.split("\n\n").find(|block| block.starts_with("| Playbook |")).unwrap();
+        let first_cells = table.lines().map(|row| row.split('|').nth(1).unwrap());
+        let mut listed = Vec::from_iter(first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+        listed.sort_unstable();
+        let files = fs::read_dir(root().join("playbooks")).unwrap().map(|entry| entry.unwrap().file_name());
+        let playbooks: BTreeSet<String> =
+            files.filter_map(|name| Some(name.to_str()?.strip_suffix(".yml")?.to_owned())).collect();
+        // The other playbooks import `nodes`.
+        assert_eq!(listed, Vec::from_iter(playbooks.iter().filter(|name| *name != "nodes")));
+    }
+
+    #[test]
     fn second_link_in_the_readme_is_the_troubleshooting_page() {
         let readme = fs::read_to_string(root().join("README.md")).unwrap();
-        assert!(readme.split("](").nth(2).unwrap().starts_with("docs/trouble.md)"));
+        assert!(readme.split("](").nth(2).unwrap().starts_with("docs/troubleshooting.md)"));
     }
 }

@@ -28,9 +28,9 @@ const REWRITE: &str = "SDDC_PVE_REWRITE";
 const README_MARKERS: [&str; 2] = ["<!-- tutorial:begin -->\n```text\n", "```\n<!-- tutorial:end -->"];
 const SUMMARY: &str = "The cluster prod is healthy";
 
-/// The purpose of a fenced code block in the tutorial.
+/// The purpose of a fenced code block in the tutorial, or on a page that follows its conventions.
 #[derive(Debug, PartialEq)]
-enum Block<'p> {
+pub(super) enum Block<'p> {
     /// An `ini` or `yaml` file to save. Its first line is a comment with its path.
     File { path: &'p str, text: &'p str },
     /// An `sh` block with one command per line.
@@ -43,7 +43,7 @@ enum Block<'p> {
 }
 
 impl<'p> Block<'p> {
-    fn parse(prose: &'p str, fenced: &'p str) -> Result<Block<'p>> {
+    pub(super) fn parse(prose: &'p str, fenced: &'p str) -> Result<Block<'p>> {
         let (language, text) = fenced.split_once('\n').context("a fenced block has only one line")?;
         Ok(match language {
             "ini" | "yaml" => {

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::restoring::{inventory, restore};
 use super::*;
 
-/// The exclusion list from docs/stored-formats.md, limited to the entries that generated paths can match.
+/// The exclusion list from docs/backup.md, limited to the entries that generated paths can match.
 fn is_documented_as_excluded(path: &str) -> bool {
     let is_status = ["ha/manager_status", "ha/crm_commands"].contains(&path)
         || path.starts_with("nodes/") && path.ends_with("/lrm_status") && path.matches('/').count() == 2;

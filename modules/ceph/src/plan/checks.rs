@@ -68,7 +68,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "ceph-staged-keys",
         "No monitor is added while clients have both an old and a new key.",
-        "Finish [replacing the keys](../collection/roles/ceph/README.md#replace-old-keys) first.",
+        "Finish [replacing the keys](ceph.md#replace-old-keys) first.",
         staged_keys,
     ),
     Check::mandatory(
@@ -87,7 +87,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "ceph-release",
         "A node that installs Ceph gets the same release as the other nodes.",
         "Set `pve_ceph_version` to the release of the other nodes, or [upgrade \
-         Ceph](../collection/roles/upgrade/README.md#upgrade-ceph-only).",
+         Ceph](upgrade.md#upgrade-ceph-only).",
         release,
     ),
 ];

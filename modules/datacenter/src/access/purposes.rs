@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn guide_lists_the_extra_privileges_that_common_requests_need() {
-        let page = include_str!("../../../../docs/day-after.md");
+        let page = include_str!("../../../../docs/api-tokens.md");
         for (purpose, request, privilege) in [
             ("guests", "`startup`", "Sys.Modify"),
             ("guests", "highly available", "Sys.Console"),

@@ -28,7 +28,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "ceph-osds",
         "Every OSD is up and in.",
         "Start the OSD on its node, or [replace its \
-         disk](../collection/roles/ceph/README.md#replace-a-disk). If an interrupted creation has left an OSD that is \
+         disk](ceph.md#replace-a-disk). If an interrupted creation has left an OSD that is \
          not assigned to any node, remove it with `ceph osd purge-new ID --yes-i-really-mean-it`.",
         osds,
     ),
@@ -56,7 +56,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::warning(
         "ceph-keys",
         "Ceph has no keys of a type that it reports as insecure.",
-        "[Replace the keys](../collection/roles/ceph/README.md#replace-old-keys).",
+        "[Replace the keys](ceph.md#replace-old-keys).",
         keys,
     ),
     Check::warning("ceph-health", "Ceph reports no other warnings.", "Read `ceph health detail`.", |ceph| {

@@ -21,7 +21,7 @@ const MANAGER_CHECK: Check<CheckFn> = Check::error(
     "ha-manager",
     "The HA manager is active and armed, and manages every resource. No resource has failed or is frozen on \
      an offline node.",
-    "If a node is offline, see [frozen HA resources](trouble.md#frozen-ha-resources). Otherwise, if HA is \
+    "If a node is offline, see [frozen HA resources](troubleshooting.md#frozen-ha-resources). Otherwise, if HA is \
      disarmed, run `ha-manager crm-command arm-ha`. Repair a failed resource, then set its state to disabled \
      and back to started.",
     manager,

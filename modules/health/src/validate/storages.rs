@@ -18,7 +18,7 @@ pub(super) const CHECK: Check = Check::error(
      only for alerts and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is \
      an error in a report, and a warning otherwise.",
     "Repair the storage or install its plugin. If the node should not have the storage, restrict it to the other \
-     nodes. See [A storage is not usable](trouble.md#a-storage-is-not-usable).",
+     nodes. See [A storage is not usable](troubleshooting.md#a-storage-is-not-usable).",
     (),
 );
 

@@ -22,14 +22,14 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "quorate",
         "Both corosync and pmxcfs have quorum.",
-        "Bring the missing nodes online, or repair their links. See [No quorum](trouble.md#no-quorum).",
+        "Bring the missing nodes online, or repair their links. See [No quorum](troubleshooting.md#no-quorum).",
         corosync::quorate,
     ),
     Check::error(
         "quorum-majority",
         "The quorum was not forced by lowering the expected votes, as C(pvecm expected) does. A failure is only a \
          warning if the members that are online have a majority anyway, and without O(report_only).",
-        "Bring the missing nodes online. See [A forced quorum](trouble.md#a-forced-quorum).",
+        "Bring the missing nodes online. See [A forced quorum](troubleshooting.md#a-forced-quorum).",
         corosync::quorum_majority,
     ),
     Check::error(

@@ -51,7 +51,7 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "no-quorum",
         "The cluster has quorum.",
-        "Bring the members online. See [No quorum](trouble.md#no-quorum).",
+        "Bring the members online. See [No quorum](troubleshooting.md#no-quorum).",
         (),
     ),
     Check::mandatory(

@@ -8,13 +8,13 @@ pub const DIAGNOSES: &[Check] = &[
         "no-quorum",
         "At least one reachable member has quorum.",
         "Bring the missing nodes online. If all of them are running, repair the network or add a link with `links`. \
-         See [No quorum](trouble.md#no-quorum).",
+         See [No quorum](troubleshooting.md#no-quorum).",
         (),
     ),
     Check::mandatory(
         "forced-quorum",
         "Quorum was not forced with C(pvecm expected) while the missing nodes could have a quorum of their own.",
-        "Bring the missing nodes online. If they are permanently lost, see [No quorum](trouble.md#no-quorum).",
+        "Bring the missing nodes online. If they are permanently lost, see [No quorum](troubleshooting.md#no-quorum).",
         (),
     ),
     Check::mandatory(
@@ -100,7 +100,7 @@ pub const DIAGNOSES: &[Check] = &[
         "service-down",
         "The cluster services are running on every member.",
         "Run `recover` with `pve_recover=apply`, which starts them. If `pve-cluster` cannot start, see \
-         [/etc/pve is not mounted](trouble.md#etcpve-is-not-mounted).",
+         [/etc/pve is not mounted](troubleshooting.md#etcpve-is-not-mounted).",
         (),
     ),
     Check::mandatory(

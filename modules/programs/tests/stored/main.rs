@@ -1,6 +1,6 @@
 //! Verifies that the current code can read, resume and clean up everything that format version 1 stored on nodes and in
 //! clusters. The fixtures below `v1` were produced by a binary of that version and must not be edited.
-//! `docs/stored-formats.md` explains what to do when one of these tests fails.
+//! `docs/contributing/stored-formats.md` explains what to do when one of these tests fails.
 
 #[cfg(test)]
 mod credentials;

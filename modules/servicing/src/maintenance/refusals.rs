@@ -8,14 +8,14 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "no-quorum",
         "The cluster has quorum.",
-        "Run `recover` to find the cause. See [No quorum](trouble.md#no-quorum).",
+        "Run `recover` to find the cause. See [No quorum](troubleshooting.md#no-quorum).",
         (),
     ),
     Check::error(
         "quorum-forecast",
         "The other nodes keep quorum without this node.",
         "Bring the missing nodes online. A two-node cluster needs a [quorum \
-         device](../collection/roles/qdevice/README.md). Ignore this check only if the node stays powered on.",
+         device](quorum-device.md). Ignore this check only if the node stays powered on.",
         (),
     ),
     Check::error(
@@ -53,7 +53,7 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "guest-stays",
         "Every guest can either be moved or be shut down with your permission.",
-        "Remove the [obstacle](../collection/roles/maintenance/README.md#refusals) given in the message, or \
+        "Remove the [obstacle](maintenance.md#refusals) given in the message, or \
          list the guest in `pve_maintenance_shutdown`. If the message gives one of the IDs in this table, \
          you can ignore that ID instead.",
         (),
@@ -80,7 +80,7 @@ pub const REFUSALS: &[Check] = &[
     Check::error(
         "release-forecast",
         "No guest would migrate between two major releases of Proxmox VE, or to a node that would drop its unique ID.",
-        "[Finish the upgrade](../collection/roles/upgrade/README.md#two-releases-in-one-cluster) or the update first.",
+        "[Finish the upgrade](upgrade.md#two-releases-in-one-cluster) or the update first.",
         (),
     ),
     Check::error(

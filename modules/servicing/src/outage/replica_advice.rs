@@ -7,7 +7,7 @@ use host::Node;
 use super::replicas::{Comparison, Verdict};
 use crate::maintenance::StoppedGuest;
 
-const MANUAL: &str = "See \"Replicated guests\" in the README of the role sddc.pve.start";
+const MANUAL: &str = "See \"Replicated guests\" in the collection's docs/restore.md";
 
 /// Returns the warnings about a guest of a restored cluster. `held_jobs` are the jobs that the restore has disabled.
 pub(super) fn after_restore(

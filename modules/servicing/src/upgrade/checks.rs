@@ -115,7 +115,7 @@ const CHECKS: &[Check<CheckFn>] = &[
         "efi-loaders",
         "UEFI cannot start a copy of GRUB that the upgrade would leave outdated.",
         "Mirror the EFI partitions, or remove the boot loader. Alternatively, accept this finding and [copy \
-         the new boot loader](../collection/roles/upgrade/README.md#the-boot-loader) before the reboot.",
+         the new boot loader](upgrade.md#the-boot-loader) before the reboot.",
         updates_efi_loaders,
     ),
     Check::error(

@@ -26,7 +26,7 @@ pub(super) const OLD_LOADER: &str = "old-efi-loader";
 pub const REFUSALS: &[Check] = &[Check::error(
     "old-efi-loader",
     "After the packages are installed, every copy of GRUB on an EFI partition is the new version.",
-    "[Copy the new boot loader](../collection/roles/upgrade/README.md#the-boot-loader) over the old one, \
+    "[Copy the new boot loader](upgrade.md#the-boot-loader) over the old one, \
          or remove the old one. Accept this finding only if the firmware never starts that boot loader.",
     (),
 )];

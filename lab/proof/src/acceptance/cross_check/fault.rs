@@ -8,7 +8,7 @@ use crate::acceptance::controller_loss;
 use crate::lab::{LINKS, Lab, Node};
 use crate::stop_at_step;
 
-/// A fault that lasts until the playbook ends. docs/crash-safety.md describes each one.
+/// A fault that lasts until the playbook ends. docs/contributing/simulator.md describes each one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     Kill,

@@ -16,7 +16,7 @@ pub const REFUSALS: &[Check] = &[
         "ceph-services",
         "The node has no Ceph daemons, which the cluster could no longer manage.",
         "Run `ceph` with `pve_ceph_drain` to move the node's data first, or with `pve_ceph_destroy` to \
-         [remove Ceph and all its data](../collection/roles/ceph/README.md#remove-all-of-ceph).",
+         [remove Ceph and all its data](ceph.md#remove-all-of-ceph).",
         (),
     ),
     Check::error(

@@ -35,20 +35,20 @@ pub const REFUSALS: &[Check] = &[
         "The node has no guests, apart from those that you have chosen to remove from the cluster with it.",
         "Migrate the guests, or list them in `pve_leave_guests` (`pve_reset_guests` for `reset`): a reachable node \
          keeps them. If the node is powered off, you can [move \
-         them](../collection/roles/leave/README.md#remove-a-lost-node-that-had-guests) instead.",
+         them](remove-nodes.md#remove-a-lost-node-that-had-guests) instead.",
         (),
     ),
     Check::mandatory(
         "no-quorum",
         "The cluster has quorum.",
-        "Bring the other members online. See [No quorum](trouble.md#no-quorum).",
+        "Bring the other members online. See [No quorum](troubleshooting.md#no-quorum).",
         (),
     ),
     Check::mandatory(
         "forced-quorum",
         "Quorum was not forced with C(pvecm expected), unless the members and the nodes that are verified to be stopped \
          have a majority.",
-        "Bring the other members online. If they are permanently lost, see [No quorum](trouble.md#no-quorum).",
+        "Bring the other members online. If they are permanently lost, see [No quorum](troubleshooting.md#no-quorum).",
         (),
     ),
     Check::mandatory(
@@ -74,7 +74,7 @@ pub const REFUSALS: &[Check] = &[
         "ha-resources",
         "No HA resource is assigned to the node.",
         "Wait until the resources are recovered on other nodes, migrate them, or remove them from HA. See \
-         also [frozen HA resources](trouble.md#frozen-ha-resources).",
+         also [frozen HA resources](troubleshooting.md#frozen-ha-resources).",
         (),
     ),
     Check::mandatory(
@@ -114,7 +114,7 @@ pub const REFUSALS: &[Check] = &[
         "qdevice",
         "The cluster has no quorum device.",
         "`remove` removes the device temporarily if the other nodes have a majority without it. Otherwise, bring \
-         the other members online, or see [No quorum](trouble.md#no-quorum) if they are permanently lost.",
+         the other members online, or see [No quorum](troubleshooting.md#no-quorum) if they are permanently lost.",
         (),
     ),
     Check::mandatory(
