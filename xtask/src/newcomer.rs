@@ -141,6 +141,16 @@ pub fn commands(page: &str, prefix: &str) -> Vec<String> {
     matching
 }
 
+/// Returns the text between a heading and the next one. The section must have an `sh` block.
+pub fn section<'p>(page: &'p str, heading: &str) -> Result<&'p str> {
+    let (_, rest) = page
+        .split_once(&format!("## {heading}\n"))
+        .with_context(|| format!("there is no section {heading:?}"))?;
+    let text = rest.split_once("\n##").map_or(rest, |(text, _)| text);
+    ensure!(text.contains("```sh\n"), "the section {heading:?} has no commands");
+    Ok(text)
+}
+
 /// Returns the code blocks of a page that are INI inventories.
 pub fn inventories(page: &str) -> Vec<String> {
     let blocks = page.split("\n```ini\n").skip(1).filter_map(|rest| rest.split("\n```").next());

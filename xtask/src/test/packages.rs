@@ -1,10 +1,12 @@
 //! Tests the wheel and the tarball as a user would: without Rust, outside the checkout, and with the commands from the
 //! README. The checks after installation are the same for both. Forming a cluster is covered by `acceptance`.
 
+use std::path::Path;
+
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
-use crate::newcomer::{Newcomer, readme_commands};
+use crate::newcomer::{Newcomer, readme_commands, section};
 use crate::package;
 use crate::project::Project;
 
@@ -35,6 +37,7 @@ pub fn packages(project: &Project) -> Result<()> {
         if name == "tarball" {
             user.run("pip install 'ansible-core>=2.19'")?;
             check_source_build_is_refused(project, &user)?;
+            check_requirements_file(project, &user, &packages.tarball)?;
         }
         for line in readme_commands(project, install)? {
             user.run(&line)?;
@@ -53,6 +56,27 @@ pub fn packages(project: &Project) -> Result<()> {
         println!("{name}: installed, used and removed");
     }
     Ok(())
+}
+
+/// Checks that the README's `requirements.yml` installs the collection, and removes it again.
+fn check_requirements_file(project: &Project, user: &Newcomer, tarball: &Path) -> Result<()> {
+    let readme = std::fs::read_to_string(project.path("README.md")).context("README.md")?;
+    let section = section(&readme, "Install with requirements.yml")?;
+    let blocks: Vec<&str> = section.split("```").skip(1).step_by(2).collect();
+    let [file, command] = blocks[..] else {
+        bail!("the README does not show a requirements.yml and its command")
+    };
+    let name = file
+        .split_whitespace()
+        .find(|word| word.ends_with(".tar.gz"))
+        .context("requirements.yml names no tarball")?;
+    let dir = user.home().join("project");
+    std::fs::create_dir(&dir)?;
+    std::fs::copy(tarball, dir.join(name))?;
+    std::fs::write(dir.join("requirements.yml"), file.trim_start_matches("yaml\n"))?;
+    user.run_in(&dir, command.trim_start_matches("sh\n"))?;
+    // This fails unless the collection was installed.
+    user.run("rm -r project .ansible/collections/ansible_collections/sddc*").map(drop)
 }
 
 /// Checks that pip stops before it compiles anything on a controller whose binaries the nodes could not run.

@@ -1,6 +1,6 @@
-//! Follows the procedures of the manual that consist of more than a playbook: the README's `requirements.yml` and
-//! inventory, the nightly backup, the replacement of the corosync key, and the shutdown from a UPS. The files and
-//! commands come from the pages. The controller is a lab node, because the backup needs its systemd.
+//! Follows the procedures of the manual that consist of more than a playbook: the README's inventory, the nightly
+//! backup, the replacement of the corosync key, and the shutdown from a UPS. The files and commands come from the pages.
+//! The controller is a lab node, because the backup needs its systemd.
 
 use std::fs;
 use std::path::Path;
@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use lab_nodes::engine::client;
-use xtask::newcomer::{inventories, readme_commands};
-use xtask::package;
+use xtask::newcomer::{inventories, readme_commands, section};
 
 use super::Scenario;
 use super::context::{ScenarioContext, ensure_eq};
@@ -21,7 +20,7 @@ use crate::wait;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "runbooks",
-    description: "the README's requirements.yml and inventory, the backup timer, the replacement of the corosync key and \
+    description: "the README's inventory, the backup timer, the replacement of the corosync key and \
          the shutdown by NUT work as written",
     run: follow_all,
 }];
@@ -30,7 +29,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
 const DIRECTORY: &str = "/home/admin/cluster";
 const AUTHKEY: &str = "/etc/corosync/authkey";
 /// Gives the user `admin` the paths and the SSH access that the pages assume.
-const SET_UP_CONTROLLER: &str = "useradd --create-home admin && cd /home/admin && mkdir -p .ssh pve-venv/bin cluster/group_vars/all \
+const SET_UP_CONTROLLER: &str = "useradd --create-home admin && cd /home/admin && mkdir -p .ansible .ssh pve-venv/bin cluster/group_vars/all \
     && ln -s /usr/bin/ansible-playbook pve-venv/bin";
 /// Creates a vault as in the tutorial.
 const CREATE_VAULT: &str = "echo secret >~/.pve-vault-password \
@@ -80,13 +79,8 @@ impl Site<'_, '_> {
             self.copy_to_controller(&ctx.project.lab().join(name), &format!("/home/admin/.ssh/{name}"))?;
         }
         let readme = fs::read_to_string(ctx.project.path("README.md"))?;
-        let requirements = section(&readme, "Install with requirements.yml")?;
-        let tarball_name = requirements.split_whitespace().find(|word| word.ends_with(".tar.gz"));
-        let tarball_name = tarball_name.context("requirements.yml names no tarball")?;
-        let tarball = package::tarball(ctx.project, &ctx.dir().join("packages"))?;
-        self.copy_to_controller(&tarball, &format!("{DIRECTORY}/{tarball_name}"))?;
-        ctx.sh(self.controller, "chown -R admin: /home/admin")?;
-        self.follow(Shell::Admin, requirements)?;
+        self.copy_to_controller(&ctx.project.collections(), "/home/admin/.ansible/collections")?;
+        ctx.sh(self.controller, "chown -R -h admin: /home/admin")?;
 
         let inventory = inventories(&readme).pop().context("the README shows no inventory")?;
         self.write(Shell::Admin, "hosts.ini", &inventory)?;
@@ -151,6 +145,8 @@ impl Site<'_, '_> {
         ctx.sh(first, "mkdir /etc/nut && echo 'ups.status: OL' >/etc/nut/ups.dev")?;
         let page = self.section("docs/shutdown.md", "Example with NUT")?;
         let page = DUMMY_UPS.iter().fold(page, |page, (real, dummy)| page.replace(real, dummy));
+        // Unlike a reader, the test restarts the server so soon after its installation that systemd's rate limit can apply.
+        let page = page.replace("systemctl restart", "systemctl reset-failed && systemctl restart");
         self.follow(Shell::Root(first), &page)?;
         report(3000, "OL")?;
         // The UPS itself never reports a low battery, so only the page's threshold can start the shutdown.
@@ -173,7 +169,10 @@ impl Site<'_, '_> {
             match Block::parse("", fenced)? {
                 Block::File { path, text } => self.write(shell, path, text)?,
                 Block::Commands(lines) => {
-                    lines.lines().try_for_each(|line| self.run(shell, line).map(drop))?
+                    {
+                        // The blocks of a numbered list are indented.
+                        lines.trim().lines().try_for_each(|line| self.run(shell, line.trim()).map(drop))?
+                    }
                 }
                 Block::Output { .. } | Block::Other => {}
             }
@@ -215,14 +214,4 @@ impl Site<'_, '_> {
             .read()
             .map(drop)
     }
-}
-
-/// Returns the text between a heading and the next heading below the top level.
-fn section<'p>(page: &'p str, heading: &str) -> Result<&'p str> {
-    let (_, rest) = page
-        .split_once(&format!("## {heading}\n"))
-        .with_context(|| format!("there is no section {heading:?}"))?;
-    let text = rest.split_once("\n##").map_or(rest, |(text, _)| text);
-    ensure!(text.contains("```sh\n"), "the section {heading:?} has no commands");
-    Ok(text)
 }
