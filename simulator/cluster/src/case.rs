@@ -20,8 +20,9 @@ use crate::world::{Effect, World};
 /// The shortest and the longest time between two runs of a playbook.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_secs(100);
-/// How many pieces of advice a user is expected to follow.
-const MAX_ADVICE: usize = 2;
+/// How many pieces of advice a user is expected to follow after a single fault. A case with more faults than this may
+/// need one piece for each.
+const ADVICE_FOR_ONE_FAULT: usize = 2;
 
 /// A scenario with faults. Its ID, such as `two-nodes/kill@120`, replays it exactly.
 #[derive(Clone)]
@@ -102,7 +103,7 @@ impl Case {
         let effects = simulation.world().effects.clone();
         let mut recovery = Recovery::Unaffected;
         if self.scenario.is_repeated || self.faults.is_empty() {
-            recovery = Self::reach_goal(&simulation, self.scenario, outcome, &guests);
+            recovery = self.reach_goal(&simulation, self.scenario, outcome, &guests);
         } else {
             clear_faults(&simulation);
         }
@@ -111,7 +112,7 @@ impl Case {
         {
             (sequel.begin)(&simulation);
             let outcome = run_playbook(&simulation, &sequel.play());
-            recovery = recovery.max(Self::reach_goal(&simulation, sequel, outcome, &guests));
+            recovery = recovery.max(self.reach_goal(&simulation, sequel, outcome, &guests));
         }
         let mut world = end(&simulation);
         let (violations, trace) = (std::mem::take(&mut world.violations), std::mem::take(&mut world.trace));
@@ -120,12 +121,14 @@ impl Case {
 
     /// Recovers from the first run of a scenario's playbook, and checks the scenario's goal.
     fn reach_goal(
+        &self,
         simulation: &Simulation,
         scenario: &Scenario,
         mut outcome: Outcome,
         guests: &Guests,
     ) -> Recovery {
         let (mut recovery, mut advice_count) = (Recovery::Unaffected, 0);
+        let max_advice = ADVICE_FOR_ONE_FAULT.max(self.faults.len());
         loop {
             // A fault that has not struck yet may strike during the next run.
             let was_disturbed = clear_faults(simulation);
@@ -134,7 +137,7 @@ impl Case {
                 break;
             }
             if !was_disturbed {
-                if advice_count == MAX_ADVICE || !advice::follow(simulation, scenario, &messages(&outcome)) {
+                if advice_count == max_advice || !advice::follow(simulation, scenario, &messages(&outcome)) {
                     simulation.world().violate(format!("the playbook still fails: {}", messages(&outcome)));
                     break;
                 }

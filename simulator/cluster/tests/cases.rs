@@ -127,3 +127,24 @@ fn faults_that_once_did_harm_need_no_more_effort_than_expected() {
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
+
+/// Adds a fault to a case, at the first effect after its last fault whose line in the trace contains the text.
+fn add_fault(case: &mut Case, fault: Fault, text: &str) {
+    let trace = case.run().trace;
+    let start = trace.iter().rposition(|line| line.contains(" FAULT ")).unwrap_or(0);
+    let line = trace[start..].iter().find(|line| line.contains(text)).expect(text);
+    let number = line.split(' ').find_map(|word| word.strip_prefix('#')?.parse().ok()).expect(line);
+    case.faults.push((fault, number));
+}
+
+#[test]
+fn a_case_follows_as_many_pieces_of_advice_as_it_has_faults() {
+    let mut case = Case { scenario: Scenario::named("rename").unwrap(), faults: Vec::new(), seed: 77004 };
+    add_fault(&mut case, PeerPowerLoss, "rename to /etc/pve/nodes/pve9/qemu-server/");
+    add_fault(&mut case, FullDisk, "unlink /etc/pve/priv/sddc-pve-seen/pve1");
+    add_fault(&mut case, FullDisk, "unlink /run/sddc-pve/");
+    let report = case.run();
+    assert_eq!(report.violations, [""; 0], "cargo xtask simulate replay {case}");
+    let is_advised = |line: &&String| line.contains(" ADVICE ") || *line == "PLAYBOOK recover";
+    assert_eq!(report.trace.iter().filter(is_advised).count(), 3, "cargo xtask simulate replay {case}");
+}
