@@ -1,5 +1,6 @@
 //! Tests of a node's upgrade from the pre-checks to completion, with a fake APT that behaves like the real one.
 
+use fake::fixtures::killed_at;
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use host::{Cmd, Output};
@@ -190,6 +191,28 @@ fn later_failure_is_resumed_and_the_reboot_waits_until_the_node_can_boot() {
     assert_fails(&call(&fake, "resumed"), "has no initramfs");
     fake.write("/boot/initrd.img-6.17.2-1-pve", "");
     assert_eq!(call(&fake, "resumed")["stage"], "installed");
+}
+
+#[test]
+fn rerun_completes_the_upgrade_after_a_kill_at_any_command() {
+    for kill_point in 1.. {
+        let (fake, request) = (member(), invocation(&MODULE, json!({"cluster_name": "oracle", "to": 9})));
+        if killed_at(&fake, kill_point, |node| run_module(run, node, &request)).is_some() {
+            assert!(kill_point > 8, "{kill_point}");
+            break;
+        }
+        // The role begins with this call. Afterwards the node is either upgraded, or has its old package sources.
+        let resumed = call(&fake, "resumed");
+        match resumed.get("stage").map(Value::as_str) {
+            Some(Some("installed")) => {}
+            Some(None) => assert_eq!(fake.machine().read(LIST), OLD_SOURCES, "killed at {kill_point}"),
+            _ => panic!("killed at {kill_point}: {resumed:?}"),
+        }
+        let result = call(&fake, "present");
+        assert_eq!(result.get("stage"), Some(&json!("installed")), "killed at {kill_point}: {result:?}");
+        assert_eq!(fake.machine().read(LIST), OLD_SOURCES.replace("bookworm", "trixie"));
+        assert!(fake.machine().read(SHIPPED_SOURCE).starts_with("Enabled: no\n"), "killed at {kill_point}");
+    }
 }
 
 #[test]

@@ -1,13 +1,16 @@
 //! Tests of the upgrade steps on one node, with a fake Ceph whose daemons switch to the new release when they restart.
 
+use fake::fixtures::killed_at;
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
 use host::Output;
+use host::paths::CEPH_UPGRADE;
 use serde_json::{Map, Value, json};
 
 use super::*;
 
 const KINDS: [&str; 4] = ["mon", "mgr", "osd", "mds"];
+const PARTS: [&str; 5] = ["mon", "mgr", "osd", "mds", "require"];
 
 /// Returns the fake response to a command. Each command that makes a change is appended to `/changes`.
 fn respond(machine: &mut Machine, args: &[&str]) -> Option<Value> {
@@ -24,11 +27,13 @@ fn respond(machine: &mut Machine, args: &[&str]) -> Option<Value> {
     } else {
         vec![]
     };
+    let max_mds = changes.lines().rev().find_map(|line| line.strip_prefix("fs set files max_mds "));
+    let max_mds: u32 = max_mds.map_or(2, |count| count.parse().unwrap());
     Some(match args {
         ["versions", ..] => KINDS.iter().map(|kind| (*kind, json!({version(kind): 1}))).collect(),
         [kind, "metadata", ..] => json!({"ceph_version": version(kind)}),
         ["osd", "dump", ..] => json!({"require_osd_release": required, "crush_node_flags": {"pve3": flags}}),
-        ["fs", "dump", ..] => json!({"filesystems": [{"mdsmap": {"fs_name": "files", "max_mds": 2}}]}),
+        ["fs", "dump", ..] => json!({"filesystems": [{"mdsmap": {"fs_name": "files", "max_mds": max_mds}}]}),
         ["mgr", "stat", ..] => json!({"available": true}),
         ["status" | "health" | "reset-failed" | "config-key", ..] | [_, "ok-to-stop", ..] => json!({}),
         ["restart" | "osd" | "fs", ..] => {
@@ -64,15 +69,18 @@ fn member() -> Fake {
     fake
 }
 
+fn arguments(part: &str) -> Value {
+    json!({"cluster_name": "oracle", "to": 19, "part": part, "timeout": 60})
+}
+
 fn call(fake: &Fake, part: &str) -> Map<String, Value> {
-    let args = json!({"cluster_name": "oracle", "to": 19, "part": part, "timeout": 60});
-    fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
+    fields(run_module(run, &fake.node(), &invocation(&MODULE, arguments(part))))
 }
 
 #[test]
 fn each_part_runs_once_and_all_settings_are_restored() {
     let fake = member();
-    for part in ["mon", "mgr", "osd", "mds", "require"] {
+    for part in PARTS {
         let first = call(&fake, part);
         assert_eq!(first.get("changed"), Some(&json!(true)), "{first:?}");
         assert_eq!(call(&fake, part)["changed"], false, "{part}");
@@ -93,6 +101,43 @@ fn each_part_runs_once_and_all_settings_are_restored() {
             "osd require-osd-release squid",
         ]
     );
+}
+
+#[test]
+fn rerun_restarts_each_daemon_once_and_restores_the_settings_after_a_kill_at_any_command() {
+    for (index, killed_part) in PARTS.into_iter().enumerate() {
+        for kill_point in 1.. {
+            let fake = member();
+            for part in &PARTS[..index] {
+                assert_eq!(call(&fake, part)["changed"], true, "{part}");
+            }
+            let request = invocation(&MODULE, arguments(killed_part));
+            if killed_at(&fake, kill_point, |node| run_module(run, node, &request)).is_some() {
+                assert!(kill_point > 3, "{killed_part}: {kill_point}");
+                break;
+            }
+            let moment = format!("{killed_part} killed at {kill_point}");
+            for part in PARTS {
+                let result = call(&fake, part);
+                assert!(!result.contains_key("failed"), "{moment}: {result:?}");
+            }
+            let changes = fake.machine().read("/changes");
+            let matching = |text: &str| Vec::from_iter(changes.lines().filter(|line| line.contains(text)));
+            assert_eq!(
+                matching("restart"),
+                KINDS.map(|kind| format!("restart ceph-{kind}@3.service")),
+                "{moment}"
+            );
+            for (setting, last_change) in [
+                ("noout", "osd unset-group noout pve3"),
+                ("max_mds", "fs set files max_mds 2"),
+                ("require", "osd require-osd-release squid"),
+            ] {
+                assert_eq!(matching(setting).pop(), Some(last_change), "{moment}");
+            }
+            assert!(!fake.node().exists(CEPH_UPGRADE), "{moment}");
+        }
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use fake::Fake;
 use fake::ceph::Answers;
+use fake::fixtures::killed_at;
 use fake::harness::{fields, invocation, run_module};
 use formats::finding::{Finding, fatal_lines};
 use host::Output;
@@ -221,6 +222,26 @@ fn proxmox_upgrade_runs_the_same_ceph_checks() {
     let subject = checks::Subject { node: &fake.node(), to: 19, is_ceph_only: false, nodes: &[], timeout };
     let findings = fatal_lines(&formats::check::Selection::default().run(checks::CHECKS, &subject));
     assert!(findings.len() == 1 && findings[0].starts_with("[ERROR ceph-elsewhere]"), "{findings:?}");
+}
+
+#[test]
+fn rerun_installs_the_packages_after_a_kill_at_any_command() {
+    for kill_point in 1.. {
+        let (fake, _) = member(18);
+        let args = json!({"cluster_name": "oracle", "to": 20, "part": "packages"});
+        let request = invocation(&pve_upgrade_ceph::MODULE, args);
+        if killed_at(&fake, kill_point, |node| run_module(pve_upgrade_ceph::run, node, &request)).is_some() {
+            assert!(kill_point > 5, "{kill_point}");
+            break;
+        }
+        let earlier_calls = fake.calls().len();
+        let result = run_step(&fake, "packages");
+        assert!(!result.contains_key("failed"), "killed at {kill_point}: {result:?}");
+        assert!(fake.machine().read(LIST).contains("ceph-tentacle"), "killed at {kill_point}");
+        let has_reloaded =
+            fake.calls()[earlier_calls..].iter().any(|line| line.contains("try-reload-or-restart"));
+        assert!(has_reloaded, "killed at {kill_point}");
+    }
 }
 
 #[test]
