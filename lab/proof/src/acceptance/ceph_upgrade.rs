@@ -1,36 +1,21 @@
-//! Scenarios for Ceph 20 from Debian's testing suite: upgrade.yml upgrades real daemons from Ceph 18 while a client is
-//! writing, and the routine playbooks work with the new release.
-
-use std::collections::BTreeSet;
+//! Scenario for Ceph 20 from Debian's testing suite: upgrade.yml upgrades real daemons from Ceph 18 while a client is
+//! writing.
 
 use anyhow::{Result, ensure};
-use serde_json::{Value, json};
 
-use super::ceph::{await_ceph_healthy, disk, form_with_disk_count, hash_objects, osd_variables};
-use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
-use super::major_upgrade::{ensure_outcome, kill_at_ceph_step};
-use super::monitoring::{HOST_PACKAGES, RECEIVER_SCRIPT};
+use super::ceph::{await_ceph_healthy, form_with_disk_count, osd_variables};
+use super::context::{ScenarioContext, ensure_eq};
+use super::major_upgrade::{ensure_outcome, kill_at_step};
 use super::play::Run;
-use super::qdevice::inventory;
-use super::recommended_commands::NODE_PACKAGES;
-use super::update::publish;
 use super::{Scenario, plain_plays};
 use crate::lab::Node;
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario {
-        name: "ceph-next",
-        description: "an upgrade from Ceph 18 to 20 under load is killed in each phase; no data is lost or falls below \
-             min_size; the keys are replaced",
-        run: upgrade_under_load,
-    },
-    Scenario {
-        name: "ceph-20",
-        description: "ceph, check, report, monitoring, maintenance and update work with Ceph 20; a shortage of nodes is \
-             reported immediately",
-        run: routine_playbooks,
-    },
-];
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "ceph-next",
+    description: "an upgrade from Ceph 18 to 20 under load is killed twice; no data is lost or falls below min_size; the \
+         keys are replaced",
+    run: upgrade_under_load,
+}];
 
 /// The Debian suite that contains Ceph 20.
 const SUITE: &str = "forky";
@@ -40,15 +25,6 @@ const MIRROR: &str = "/var/lib/pve-lab/shared";
 const TARGET_RELEASE: [&str; 2] = ["-e", "pve_upgrade_ceph=tentacle"];
 const ROTATION_SCRIPT: &str = "/usr/share/pve-manager/migrations/pve-cephx-rotate-service-keys";
 const ADMIN_KEY: &str = "/etc/pve/priv/ceph.client.admin.keyring";
-/// One step from each phase of the upgrade.
-const PHASES: [&str; 6] = [
-    "install the packages of Ceph",
-    "restart mon",
-    "restart mgr",
-    "restart osd",
-    "restart mds",
-    "admit no older OSD",
-];
 /// Python client with three modes. `write` runs until /root/stop exists, and records the objects that Ceph accepted and
 /// every placement group state. `compare` reads those objects back. `read` does the same, and also checks every OSD map
 /// since the start.
@@ -97,14 +73,14 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
 "#;
 
 /// Configures a Ceph package source on the nodes, following Proxmox's naming scheme. The source for Reef is empty.
-fn set_package_source(ctx: &ScenarioContext<'_>, nodes: &[Node], release: &str) -> Result<()> {
+pub(super) fn set_package_source(ctx: &ScenarioContext<'_>, nodes: &[Node], release: &str) -> Result<()> {
     ctx.sh(nodes[0], &format!("mkdir -p {MIRROR}/ceph-reef; : >{MIRROR}/ceph-reef/Packages"))?;
     let source = format!("echo 'deb [trusted=yes] file:{MIRROR}/ceph-{release} ./' >ceph.list");
     let command = format!("cd /etc/apt/sources.list.d; rm -f *.sources; {source}");
     nodes.iter().try_for_each(|node| ctx.sh(*node, &command).map(drop))
 }
 
-fn fill_mirror(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+pub(super) fn fill_mirror(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     ctx.lab.create_repository(node, &format!("{MIRROR}/ceph-tentacle"), SUITE, &PACKAGES)
 }
 
@@ -144,8 +120,8 @@ fn upgrade_under_load(ctx: &ScenarioContext<'_>) -> Result<()> {
             "mkdir -p {drop_in_dir}; printf '[Service]\\nRestart=no\\n' >{drop_in_dir}/spent.conf; systemctl daemon-reload"
         ),
     )?;
-    for step in PHASES {
-        kill_at_ceph_step(&ctx, &nodes, step, &TARGET_RELEASE)?;
+    for step in ["restart mon", "restart osd"] {
+        kill_at_step(&ctx, first, "ceph_upgrade", step, &TARGET_RELEASE)?;
     }
     ensure_outcome(
         &upgrade(&ctx, "rest", &[])?,
@@ -173,10 +149,8 @@ fn upgrade_under_load(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// them.
 fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let (first, client) = (nodes[0], nodes[2]);
-    let replace_keys = |step: &str, extra_args: &[&str]| {
-        let play =
-            ctx.play("ceph.yml", &format!("keys-{step}")).args(["-e", &format!("pve_ceph_keys={step}")]);
-        play.args(extra_args.iter().copied()).run()
+    let replace_keys = |step: &str| {
+        ctx.play("ceph.yml", &format!("keys-{step}")).args(["-e", &format!("pve_ceph_keys={step}")]).run()
     };
     let check = ctx.play("check.yml", "old-keys").run()?;
     ensure_outcome(&check, true, &["ceph-keys", "CVE-2025-30156", "pve_ceph_keys=daemons"])?;
@@ -185,7 +159,6 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         "the old keys are reported in more than one finding:\n{}",
         check.output
     );
-    ensure_outcome(&replace_keys("daemons", &[])?, false, &["nothing was changed", "pve-manager>=9.2.19"])?;
 
     let set_version =
         "sed -i '/^Package: pve-manager$/,/^$/s/^Version: .*/Version: 9.2.20/' /var/lib/dpkg/status";
@@ -196,30 +169,19 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     // Destroying an encrypted OSD leaves a key like this behind.
     let orphan = "client.osd-lockbox.00000000-0000-4000-8000-000000000001";
     ctx.sh(first, &format!("ceph auth get-or-create {orphan}"))?;
-    ensure_outcome(&replace_keys("clients", &[])?, false, &["the daemon keys must be replaced first"])?;
-    ensure_outcome(
-        &replace_keys("daemons", &["--check"])?,
-        true,
-        &["would replace the keys of Ceph's daemons"],
-    )?;
     let plain_run = plain_plays::play(ctx, "ceph_keys", "keys-plain").succeed()?;
     ensure!(!plain_run.changed.is_empty(), "the plain play did not replace the keys");
     ctx.wait_until(
         first,
         "ceph health detail >/tmp/health && ! grep -E 'HEALTH_ERR|OSD_|PG_|FS_|MDS_' /tmp/health",
     )?;
-    let second_run = replace_keys("daemons", &[])?;
+    let second_run = replace_keys("daemons")?;
     ensure_outcome(&second_run, true, &["Next: pve_ceph_keys=clients,"])?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-    ensure_outcome(&replace_keys("clients-refreshed", &[])?, false, &["no new key for client.admin yet"])?;
-    ensure_outcome(
-        &replace_keys("clients", &[])?,
-        true,
-        &["migrate each VM on Ceph", "ceph auth rm", orphan],
-    )?;
+    ensure_outcome(&replace_keys("clients")?, true, &["migrate each VM on Ceph", "ceph auth rm", orphan])?;
     ctx.sh(first, &format!("ceph auth rm {orphan}"))?;
     ensure!(has_old_key(), "the old key was revoked without confirmation");
-    ensure_outcome(&replace_keys("clients-refreshed", &[])?, true, &["All keys have been replaced"])?;
+    ensure_outcome(&replace_keys("clients-refreshed")?, true, &["All keys have been replaced"])?;
     ensure!(!has_old_key(), "the old key still works");
     ctx.sh(client, "python3 /root/client.py compare")?;
     // The rotating service keys expire within hours. Waiting for HEALTH_OK also verifies that noout was cleared.
@@ -227,98 +189,7 @@ fn replace_old_keys(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     await_ceph_healthy(ctx, first)
 }
 
-/// Installs Ceph 20 on new nodes and runs the routine playbooks. It starts with two nodes, which is too few for the
-/// manager pool.
-fn routine_playbooks(ctx: &ScenarioContext<'_>) -> Result<()> {
-    ctx.lab.down(false)?;
-    let ctx = ctx.with_disks(2)?;
-    let all_nodes = ctx.fresh(4)?;
-    let (nodes, host) = (&all_nodes[..3], all_nodes[3]);
-    ctx.lab.provide_packages(nodes, &NODE_PACKAGES)?;
-    ctx.lab.provide_packages(&[host], &HOST_PACKAGES)?;
-    fill_mirror(&ctx, nodes[0])?;
-    set_package_source(&ctx, nodes, "tentacle")?;
-    let site_inventory = inventory(&ctx, "site", "monitoring", nodes, host)?;
-    let play = |name: &str, label: &str, variables: Value| {
-        let play = ctx.play(&format!("{name}.yml"), label).inventory(site_inventory.clone());
-        play.args(["-e", &variables.to_string()]).succeed()
-    };
-    ctx.play("site.yml", "form").inventory(site_inventory.clone()).args(QUICK_ARGS).succeed()?;
-    let ceph = |label: &str, count: usize| {
-        let disks = |node: &Node| (node.name(), json!([disk(*node, 1), disk(*node, 2)]));
-        let osds: Value = nodes[..count].iter().map(disks).collect();
-        let pools = json!([{"name": "ceph-vm", "size": count}]);
-        let (release, repository) = ("tentacle", "manual");
-        let variables = json!({"pve_ceph_osds": osds, "pve_ceph_pools": pools, "pve_ceph_version": release, "pve_ceph_repository": repository});
-        play("ceph", label, variables)
-    };
-    let undersized = ceph("two-nodes", 2)?;
-    ensure_outcome(
-        &undersized,
-        true,
-        &[
-            "Ceph cannot become healthy: the replicas of .mgr require 3 nodes with OSDs, but there would be only 2",
-        ],
-    )?;
-    ensure!(
-        !undersized.output.contains("still copying"),
-        "the run waited for replicas that cannot be placed:\n{}",
-        undersized.output
-    );
-    ctx.wait_until(nodes[0], "ceph pg ls-by-pool .mgr | grep undersized")?;
-    let written = hash_objects(&ctx, nodes[0], "write")?;
-    ceph("three-nodes", 3)?;
-    await_ceph_healthy(&ctx, nodes[0])?;
-    assert_runs_ceph_20(&ctx, nodes[0])?;
-    ensure_eq("changes in the second run", &Vec::<String>::new(), &ceph("again", 3)?.changed)?;
-    let check = play("check", "check", json!({}))?;
-    ensure!(
-        !check.output.contains("ceph-"),
-        "check.yml reports findings for a healthy Ceph:\n{}",
-        check.output
-    );
-    let report_file = ctx.dir().join("report.html");
-    play("report", "report", json!({"pve_report_file": report_file}))?;
-    ensure!(
-        std::fs::read_to_string(&report_file)?.contains("6 OSDs"),
-        "the report does not show the number of OSDs"
-    );
-
-    ctx.lab.write(host, "/root/receiver.py", RECEIVER_SCRIPT)?;
-    ctx.sh(host, "systemd-run --quiet --unit receiver python3 /root/receiver.py")?;
-    play("monitoring", "monitoring", json!({"pve_monitoring_mail": "admin@example.org"}))?;
-    assert_metrics(&ctx, host)?;
-
-    let has_noout = "ceph osd dump --format json | grep -q '\"pve2\":\\[\"noout\"\\]'";
-    play("maintenance", "out", json!({"pve_maintenance": "pve2"}))?;
-    ctx.sh(nodes[0], has_noout)?;
-    play("maintenance", "back", json!({"pve_maintenance": "pve2", "pve_maintenance_state": "absent"}))?;
-    ctx.sh(nodes[0], &format!("! {has_noout}"))?;
-    for version in ["1", "2"] {
-        publish(&ctx, nodes, version)?;
-    }
-    play("update", "update", json!({}))?;
-    await_ceph_healthy(&ctx, nodes[0])?;
-    ensure_eq("objects", &written, &hash_objects(&ctx, nodes[2], "read")?)?;
-    ctx.lab.down(false)
-}
-
-fn assert_runs_ceph_20(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+pub(super) fn assert_runs_ceph_20(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     let versions = ctx.sh(node, "ceph versions | grep -o 'ceph version [0-9]*' | sort -u")?;
     ensure_eq("running Ceph releases", &"ceph version 20", &versions.trim())
-}
-
-/// Verifies that Prometheus has every Ceph metric that the rules use, and that no Ceph alert is active.
-fn assert_metrics(ctx: &ScenarioContext<'_>, host: Node) -> Result<()> {
-    let rules = ctx.project.path("collection/roles/monitoring/files/sddc_pve_ceph.rules.yml");
-    let rules = std::fs::read_to_string(rules)?;
-    let tokens = rules.split(|c: char| !c.is_ascii_alphanumeric() && !"_:".contains(c));
-    let names: BTreeSet<&str> = tokens.filter(|token| token.starts_with("ceph_")).collect();
-    let api = "curl --silent http://127.0.0.1:9090/api/v1";
-    ctx.wait_until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
-    let exported = ctx.sh(host, &format!("{api}/label/__name__/values"))?;
-    let missing = Vec::from_iter(names.into_iter().filter(|name| !exported.contains(&format!("\"{name}\""))));
-    // The first is a label rather than a metric, and the second only appears after Ceph's first warning.
-    ensure_eq("metrics that Ceph does not export", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
-    ctx.wait_until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))
 }

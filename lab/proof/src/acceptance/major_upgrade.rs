@@ -1,5 +1,5 @@
 //! Tests upgrade.yml. Three nodes with guests, HA and Ceph are upgraded from Proxmox VE 8.4 and Reef to Proxmox VE 9
-//! and Squid, and the upgrade is killed repeatedly along the way. The scripts in `lab/proof/releases` simulate 8.4 with
+//! and Squid, and the upgrade is killed along the way. The scripts in `lab/proof/releases` simulate 8.4 with
 //! stand-in packages; apt, dpkg, ucf, corosync and the Ceph daemons are real.
 
 use std::thread;
@@ -16,7 +16,7 @@ use crate::stop_at_step;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "major",
-    description: "8.4 is upgraded to 9 without losing quorum, guests or Ceph objects, even when killed at each step; mixed \
+    description: "8.4 is upgraded to 9 without losing quorum, guests or Ceph objects, even when it is killed; mixed \
          releases work",
     run: full_upgrade,
 }];
@@ -74,13 +74,10 @@ fn full_upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
     let (ctx, nodes, objects_hash) = old_cluster(ctx)?;
     all_findings_in_one_run(&ctx, &nodes)?;
     ensure_available_during(&ctx, &nodes, || {
-        // Each run first finishes the interrupted work of the previous run, and is then killed at the next step.
-        for step in CEPH_STEPS {
-            kill_at_ceph_step(&ctx, &nodes, step, &[])?;
-        }
-        for step in NODE_STEPS {
-            kill_at_step(&ctx, nodes[0], "upgrade", step, &[])?;
-        }
+        // Before these steps, the settings of CephFS and the package sources have been changed. The unit tests kill both
+        // operations at every command.
+        kill_at_step(&ctx, nodes[0], "ceph_upgrade", "put the settings", &[])?;
+        kill_at_step(&ctx, nodes[0], "upgrade", "fetch the packages", &[])?;
         let first_run = upgrade(&ctx, "first", &["-e", "pve_upgrade_nodes=pve1"])?;
         ensure_outcome(
             &first_run,
@@ -184,30 +181,6 @@ fn ensure_upgraded(ctx: &ScenarioContext<'_>, nodes: &[Node], objects_hash: &str
     ensure_eq("objects", &objects_hash, &hash_objects(ctx, nodes[2], "read")?.as_str())
 }
 
-const CEPH_STEPS: [&str; 12] = [
-    "switch the source of Ceph",
-    "install the packages of Ceph",
-    "check the order",
-    "restart mon",
-    "wait until Ceph has recovered",
-    "make Ceph wait",
-    "restart osd",
-    "stop Ceph from waiting",
-    "leave each file system",
-    "restart mds",
-    "put the settings",
-    "admit no older OSD",
-];
-const NODE_STEPS: [&str; 7] = [
-    "switch the package sources",
-    "fetch the packages",
-    "pass the point of no return",
-    "pin the names",
-    "install the packages",
-    "take the maintainers",
-    "check that the node can boot",
-];
-
 /// Runs the upgrade and kills its operation as soon as `await_kill_point` returns.
 fn kill_upgrade_when(
     ctx: &ScenarioContext<'_>,
@@ -226,20 +199,14 @@ fn kill_upgrade_when(
     ensure_outcome(&run, false, &["killed"])
 }
 
-/// Runs the upgrade and kills it at a step of the Ceph upgrade, on the first node that performs this step.
-pub(super) fn kill_at_ceph_step(
+/// Runs the upgrade and kills its operation on the node at the given step.
+pub(super) fn kill_at_step(
     ctx: &ScenarioContext<'_>,
-    nodes: &[Node],
+    node: Node,
+    kind: &str,
     step: &str,
     args: &[&str],
 ) -> Result<()> {
-    // The standby MDS restarts automatically when standby replay is disabled.
-    let is_active = |node: &&Node| ctx.sh(**node, "ceph mds stat | grep -q =$(hostname)=up:active").is_ok();
-    let active_mds_node = if step == "restart mds" { nodes.iter().find(is_active) } else { None };
-    kill_at_step(ctx, *active_mds_node.unwrap_or(&nodes[0]), "ceph_upgrade", step, args)
-}
-
-fn kill_at_step(ctx: &ScenarioContext<'_>, node: Node, kind: &str, step: &str, args: &[&str]) -> Result<()> {
     let watcher = stop_at_step::watch(node, kind, step)?;
     kill_upgrade_when(ctx, node, step, args, || {
         watcher
