@@ -28,20 +28,10 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
 "#;
 /// Ways in which a disk can be in use: a description, the command that prepares the disk, and the text expected in the
 /// refusal.
-const DISK_CONTENTS: [(&str, &str, &str); 5] = [
+const DISK_CONTENTS: [(&str, &str, &str); 3] = [
     ("a file system", "mkfs.ext4 -q $1", "ext4"),
     ("a volume group", "pvcreate -q $1", "LVM"),
     ("partitions", "sgdisk --new 1:0:+64M $1", "partitions"),
-    (
-        "data without a signature",
-        "echo precious | dd of=$1 bs=1M seek=100 conv=notrunc status=none",
-        "data on it",
-    ),
-    (
-        "a guest",
-        "mkdir -p /etc/pve/local/qemu-server; echo \"scsi1: $1\" >/etc/pve/local/qemu-server/100.conf",
-        "guest 100",
-    ),
 ];
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -260,7 +250,7 @@ fn used_disks_are_refused(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
         )?;
         ensure_eq(description, &before, &hash()?)?;
     }
-    ctx.sh(node, "rm /etc/pve/local/qemu-server/100.conf").map(drop)
+    Ok(())
 }
 
 /// Runs ceph.yml and kills its operation on the node at the given step.

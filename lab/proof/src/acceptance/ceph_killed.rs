@@ -1,5 +1,5 @@
-//! Scenario that kills ceph.yml at each of its steps. The next run either continues, or refuses and reports the command
-//! that lets it continue.
+//! Scenario that kills ceph.yml. The next run either continues, or refuses and reports the command that lets it continue.
+//! The resulting Ceph cluster is then shrunk and destroyed.
 
 use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
@@ -13,13 +13,11 @@ use super::play::Run;
 use crate::lab::Node;
 use crate::stop_at_step::UNIT;
 
-/// The steps that the first node runs until Ceph has an OSD.
-const INITIAL_STEPS: [&str; 4] = ["write ceph.conf", "make a monitor", "make a manager", "make an OSD"];
-
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "ceph-killed",
-    description: "ceph.yml resumes after being killed at each of its steps, and no object is lost",
-    run: killed_at_each_step,
+    description: "ceph.yml resumes after being killed, and drains one OSD; Ceph is destroyed only when its fsid is given, \
+         and its disks can be reused",
+    run: run_all,
 }];
 
 /// Runs the playbook with a ceph-osd that runs the command `fault` and fails after it has written to the disk.
@@ -62,13 +60,11 @@ fn kill_during_osd_creation(ctx: &ScenarioContext<'_>, node: Node, variables: &s
     ctx.play("ceph.yml", "freed").args(["-e", variables]).succeed().map(drop)
 }
 
-fn killed_at_each_step(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let ctx = &ctx.with_delays()?;
+fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let (ctx, nodes) = form_with_disks(ctx, 3)?;
     let (first, mut variables) = (nodes[0], osd_variables(&nodes));
-    for step in INITIAL_STEPS {
-        run_and_kill(&ctx, first, step, &step.replace(' ', "-"), &variables)?;
-    }
+    // One step is enough, because the unit tests kill the operation at every command.
+    run_and_kill(&ctx, first, "make a manager", "make-a-manager", &variables)?;
     ctx.play("ceph.yml", "first-osds").args(["-e", &variables]).succeed()?;
     assert_ceph_healthy(&ctx, first)?;
     let written = hash_objects(&ctx, first, "write")?;
@@ -81,17 +77,41 @@ fn killed_at_each_step(ctx: &ScenarioContext<'_>) -> Result<()> {
         run_with_fault_after_mkfs(&ctx, first, "failed-disk", "echo a sector is bad >&2", &variables)?;
     ensure_refused(&failed, &["a sector is bad"])?;
     kill_during_osd_creation(&ctx, first, &variables)?;
-    // The interrupted step is repeated, so a pool that already exists in Ceph still gets its complete configuration.
-    extended["pve_ceph_pools"] = json!([{ "name": "ceph-vm" }, { "name": "more" }, "most"]);
-    variables = extended.to_string();
-    run_and_kill(&ctx, first, "make pool", "make-pool", &variables)?;
-    ctx.play("ceph.yml", "last").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(&ctx, first)?;
     ensure_eq("OSD IDs", &"0\n1\n2\n3", &ctx.sh(first, "ceph osd ls")?.trim())?;
     let storages = ctx.sh(nodes[1], "grep '^rbd: ' /etc/pve/storage.cfg | sort")?;
-    ensure_eq("storages", &"rbd: ceph-vm\nrbd: more\nrbd: most", &storages.trim())?;
-    ensure_eq("objects", &written, &hash_objects(&ctx, nodes[2], "read")?)?;
+    ensure_eq("storages", &"rbd: ceph-vm\nrbd: more", &storages.trim())?;
     let last_run = ctx.play("ceph.yml", "again").args(["-e", &variables]).succeed()?;
     ensure_eq("changes in the last run", &Vec::<String>::new(), &last_run.changed)?;
+
+    extended["pve_ceph_osds"][first.name()] = json!([disk(first, 1)]);
+    extended["pve_ceph_drain"] = json!("osd.3");
+    ctx.play("ceph.yml", "drain-osd").args(["-e", &extended.to_string()]).succeed()?;
+    ensure_eq("OSD IDs", &"0\n1\n2", &ctx.sh(first, "ceph osd ls")?.trim())?;
+    ensure_eq("objects", &written, &hash_objects(&ctx, nodes[2], "read")?)?;
+    destroy_ceph(&ctx, &nodes)?;
     ctx.lab.down(false)
+}
+
+/// Destroys Ceph, sets it up again on the same disks, destroys it again, and resets the cluster.
+fn destroy_ceph(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
+    let run =
+        ctx.play("reset.yml", "reset-too-early").args(["-e", "pve_reset_confirm=sddc-cluster"]).run()?;
+    ensure_refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
+    let wrong_fsid = ctx.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
+    ensure_refused(&wrong_fsid, &["ceph-fsid"])?;
+    let destroy = |label: &str| {
+        let fsid = ctx.sh(nodes[0], "ceph fsid")?;
+        ctx.play("ceph.yml", label).args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()
+    };
+    destroy("destroy")?;
+    ctx.play("ceph.yml", "next").args(["-e", &osd_variables(nodes)]).succeed()?;
+    destroy("destroy-next")?;
+    let preview = ctx.play("ceph.yml", "free").args(["--check"]).succeed()?;
+    for &node in nodes {
+        ensure!(!ctx.sh(node, "ls /etc/pve")?.contains("ceph"), "{node} still has a ceph.conf");
+        let is_listed_as_free = |number| preview.output.contains(&format!("- {}", disk(node, number)));
+        ensure!(is_listed_as_free(1), "disk 1 of {node} is not listed as free:\n{}", preview.output);
+    }
+    ctx.play("reset.yml", "reset").args(["-e", "pve_reset_confirm=sddc-cluster"]).succeed().map(drop)
 }

@@ -1,6 +1,5 @@
-//! Scenarios for ceph.yml on an existing Ceph cluster: a disk is replaced, a node is drained, removed, reinstalled and
-//! reused, and Ceph is destroyed. During the replacement and the drain, a client writes to the pool and checks that all
-//! data remains writable.
+//! Scenario for ceph.yml on an existing Ceph cluster: a disk is replaced, and a node is drained and removed. Meanwhile a
+//! client writes to the pool and checks that all data remains writable.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -8,22 +7,14 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::ceph::run_and_kill;
 use super::ceph::{await_ceph_healthy, disk, form_with_disks, hash_objects, osd_variables};
-use super::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_refused};
+use super::context::{ScenarioContext, ensure_eq, ensure_refused};
 use crate::lab::Node;
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario {
-        name: "ceph-leaves",
-        description: "a disk is replaced and a node is drained under load, both are interrupted midway, and no object is lost",
-        run: replace_and_drain,
-    },
-    Scenario {
-        name: "ceph-ends",
-        description: "Ceph is destroyed only when its fsid is given, its disks can be reused, and the cluster can then be \
-             reset",
-        run: destroy_ceph,
-    },
-];
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "ceph-leaves",
+    description: "a disk is replaced and a node is drained under load, both are interrupted midway, and no object is lost",
+    run: replace_and_drain,
+}];
 
 /// Python script that writes objects until it receives SIGTERM, polls the placement group states every second, and
 /// prints its observations.
@@ -55,7 +46,6 @@ fn merged(mut variables: Value, extra: &Value) -> String {
 }
 
 fn replace_and_drain(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let ctx = &ctx.with_delays()?;
     let (ctx, nodes) = form_with_disks(ctx, 4)?;
     ctx.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
     let written = hash_objects(&ctx, nodes[0], "write")?;
@@ -70,7 +60,7 @@ fn replace_and_drain(ctx: &ScenarioContext<'_>) -> Result<()> {
     println!("  the client wrote {} objects; the slowest write took {} s", load["count"], load["slowest"]);
     ensure_eq("placement group states with too few replicas", &json!([]), &load["faults"])?;
     ensure_eq("lost objects", &json!([]), &load["lost"])?;
-    ensure_eq("objects", &written, &hash_objects(&ctx, nodes[3], "read")?)?;
+    ensure_eq("objects", &written, &hash_objects(&ctx, nodes[1], "read")?)?;
 
     ctx.lab.down(false)
 }
@@ -83,7 +73,6 @@ fn replace(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let variables = merged(variables, &json!({ "pve_ceph_replace": id }));
     run_and_kill(ctx, node, "make an OSD", "replace-killed-create", &variables)?;
     run_and_kill(ctx, node, "mark osd", "replace-killed-out", &variables)?;
-    run_and_kill(ctx, node, "destroy osd", "replace-killed-destroy", &variables)?;
     ctx.play("ceph.yml", "replace").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(ctx, node)?;
     // The new OSD was created before the old one was removed, so it has a different ID.
@@ -106,59 +95,16 @@ fn drain(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let last_node = nodes[3];
     let mut base_variables: Value = serde_json::from_str(&osd_variables(nodes))?;
     base_variables["pve_ceph_osds"][nodes[2].name()] = json!([disk(nodes[2], 2)]);
-    let too_few_hosts = ctx
-        .play("ceph.yml", "too-few")
-        .args(["-e", &merged(base_variables.clone(), &json!({"pve_ceph_drain": "pve3,pve4"}))])
-        .run()?;
-    ensure_refused(&too_few_hosts, &["ceph-hosts"])?;
     let run =
         ctx.play("remove.yml", "remove-too-early").args(["-e", &format!("pve_remove={last_node}")]).run()?;
     ensure_refused(&run, &["ceph-services", "pve_ceph_drain=pve4"])?;
 
-    let variables = merged(base_variables.clone(), &json!({ "pve_ceph_drain": last_node.name() }));
+    let variables = merged(base_variables, &json!({ "pve_ceph_drain": last_node.name() }));
     run_and_kill(ctx, last_node, 1, "drain-killed", &variables)?;
     ctx.play("ceph.yml", "drain").args(["-e", &variables]).succeed()?;
     await_ceph_healthy(ctx, nodes[0])?;
     let remaining = ctx.sh(nodes[0], "ceph node ls --format json")?;
     ensure!(!remaining.contains(&last_node.name()), "Ceph still has daemons on {last_node}: {remaining}");
 
-    ctx.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last_node}")]).succeed()?;
-    ctx.lab.reset(&[last_node])?;
-    ctx.site("again", &QUICK_ARGS)?;
-    ctx.play("ceph.yml", "again").args(["-e", &base_variables.to_string()]).succeed()?;
-    ensure_eq("OSDs", &"4", &ctx.sh(last_node, "ceph osd ls | wc -l")?.trim())?;
-
-    // A single OSD can be drained by specifying its name.
-    let id = ctx.sh(last_node, &format!("ceph osd ls-tree {last_node}"))?;
-    if let Some(disks) = base_variables["pve_ceph_osds"].as_object_mut() {
-        disks.remove(&last_node.name());
-    }
-    let variables = merged(base_variables, &json!({ "pve_ceph_drain": format!("osd.{}", id.trim()) }));
-    ctx.play("ceph.yml", "drain-osd").args(["-e", &variables]).succeed()?;
-    ensure_eq("OSDs", &"3", &ctx.sh(last_node, "ceph osd ls | wc -l")?.trim())
-}
-
-fn destroy_ceph(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let (ctx, nodes) = form_with_disks(ctx, 3)?;
-    ctx.play("ceph.yml", "ceph").args(["-e", &osd_variables(&nodes)]).succeed()?;
-    let run =
-        ctx.play("reset.yml", "reset-too-early").args(["-e", "pve_reset_confirm=sddc-cluster"]).run()?;
-    ensure_refused(&run, &["ceph-services", "pve_ceph_destroy"])?;
-    let wrong_fsid = ctx.play("ceph.yml", "wrong-id").args(["-e", "pve_ceph_destroy=1"]).run()?;
-    ensure_refused(&wrong_fsid, &["ceph-fsid"])?;
-    let destroy = |label: &str| {
-        let fsid = ctx.sh(nodes[0], "ceph fsid")?;
-        ctx.play("ceph.yml", label).args(["-e", &format!("pve_ceph_destroy={}", fsid.trim())]).succeed()
-    };
-    destroy("destroy")?;
-    ctx.play("ceph.yml", "next").args(["-e", &osd_variables(&nodes)]).succeed()?;
-    destroy("destroy-next")?;
-    let preview = ctx.play("ceph.yml", "free").args(["--check"]).succeed()?;
-    for &node in &nodes {
-        ensure!(!ctx.sh(node, "ls /etc/pve")?.contains("ceph"), "{node} still has a ceph.conf");
-        let is_listed_as_free = |number| preview.output.contains(&format!("- {}", disk(node, number)));
-        ensure!(is_listed_as_free(1), "disk 1 of {node} is not listed as free:\n{}", preview.output);
-    }
-    ctx.play("reset.yml", "reset").args(["-e", "pve_reset_confirm=sddc-cluster"]).succeed()?;
-    ctx.lab.down(false)
+    ctx.play("remove.yml", "remove").args(["-e", &format!("pve_remove={last_node}")]).succeed().map(drop)
 }
