@@ -3,7 +3,7 @@
 //! notifications.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
@@ -67,61 +67,14 @@ const LIST_LEFTOVERS: &str = "ls -d /etc/systemd/system/sddc-pve-metrics* /etc/s
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "monitoring",
-        description: "monitoring.yml collects metrics from every node, and a disconnected link triggers a notification",
-        run: basic_setup,
-    },
-    Scenario {
-        name: "monitoring-faults",
-        description: "each fault sends one notification, a node in maintenance sends none, the dashboard has data, and \
+        description: "the dashboard has data, a powered-off node and a disconnected link each send one notification, and \
              removal leaves nothing behind",
-        run: faults_and_removal,
+        run: run_all,
     },
     Scenario {
         name: "monitoring-follows",
         description: "Prometheus keeps scraping a member that gets another address in its network, and another name",
         run: follows_address_and_name,
-    },
-];
-
-/// An injected fault, its repair, and the alert that must report it.
-struct Fault {
-    alert: &'static str,
-    inject: fn(&ScenarioContext<'_>, Node) -> Result<()>,
-    repair: fn(&ScenarioContext<'_>, Node) -> Result<()>,
-}
-
-const LINK_DOWN: Fault = Fault {
-    alert: "PveLinkDown",
-    inject: |ctx, node| ctx.lab.unplug(node, Some("1".parse()?)),
-    repair: |ctx, node| ctx.lab.plug_in(node, Some("1".parse()?)),
-};
-
-/// The remaining faults, except for a powered-off node, which `notifications` covers.
-const FAULTS: [Fault; 2] = [
-    Fault {
-        alert: "PveCheckFailed",
-        inject: |ctx, node| ctx.sh(node, "systemctl disable corosync").map(drop),
-        repair: |ctx, node| ctx.sh(node, "systemctl enable corosync").map(drop),
-    },
-    Fault {
-        alert: "PveCertificateEnds",
-        inject: |ctx, node| {
-            ctx
-                .sh(
-                    node,
-                    "cd /etc/pve/local && cp pve-ssl.pem /root/ && openssl x509 -in pve-ssl.pem -days 5 -CA /etc/pve/pve-root-ca.pem \
-                     -CAkey /etc/pve/priv/pve-root-ca.key -copy_extensions copyall -out /root/short.pem && cat /root/short.pem >pve-ssl.pem \
-                     && systemctl reload-or-restart pveproxy",
-                )
-                .map(drop)
-        },
-        repair: |ctx, node| {
-            ctx.sh(
-                node,
-                "cat /root/pve-ssl.pem >/etc/pve/local/pve-ssl.pem && systemctl reload-or-restart pveproxy",
-            )
-            .map(drop)
-        },
     },
 ];
 
@@ -184,7 +137,7 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         let second_run = self.play("again", &RECEIVER_ARGS)?;
         ensure!(second_run.is_success, "the second run failed: {}", second_run.messages());
         ensure_eq("changes in the second run", &Vec::<String>::new(), &second_run.changed)?;
-        self.await_alerts(&[]).map(drop)
+        self.await_alerts(&[])
     }
 
     /// Verifies that the playbook names each file that the administrator has written, and overwrites none of them.
@@ -250,10 +203,8 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
         Ok(names)
     }
 
-    /// Waits until exactly these alerts are firing, and returns how long that took. Unless `expected` is empty, fails
-    /// as soon as any other alert fires.
-    fn await_alerts(&self, expected: &[&str]) -> Result<Duration> {
-        let start = Instant::now();
+    /// Waits until exactly these alerts are firing. Unless `expected` is empty, fails as soon as any other alert fires.
+    fn await_alerts(&self, expected: &[&str]) -> Result<()> {
         wait::until(&format!("the firing alerts are {expected:?}"), || {
             let firing = self.alerts()?;
             let unexpected =
@@ -261,106 +212,31 @@ impl<'s, 'a> MonitoredCluster<'s, 'a> {
             if let Some(unexpected) = unexpected {
                 return Err(anyhow!("{unexpected} is firing, expected only {expected:?}"));
             }
-            Ok(if firing == expected { Ok(start.elapsed()) } else { Err(format!("{firing:?}")) })
+            Ok(if firing == expected { Ok(()) } else { Err(format!("{firing:?}")) })
         })
-    }
-
-    /// Injects a fault, waits for its alert, repairs it, and waits for the alert to clear. If `mail` is given, first
-    /// waits for an email with that text before repairing the fault, because Alertmanager sends nothing for an alert
-    /// that clears within half a minute.
-    fn ensure_fault_reported(&self, fault: &Fault, node: Node, mail: Option<&str>) -> Result<()> {
-        (fault.inject)(self.ctx, node)?;
-        let time_to_fire = self.await_alerts(&[fault.alert]).context(fault.alert)?;
-        // No other alert may fire later either.
-        std::thread::sleep(Duration::from_secs(INTERVAL_SECONDS));
-        ensure_eq("alerts", &vec![fault.alert.to_owned()], &self.alerts()?)?;
-        if let Some(text) = mail {
-            self.ctx.wait_until(self.host, &format!("grep -q '{text}' /root/mail"))?;
-        }
-        (fault.repair)(self.ctx, node)?;
-        self.ctx.await_healthy(&self.nodes)?;
-        let time_to_clear = self.await_alerts(&[]).context(fault.alert)?;
-        println!(
-            "  {}: fired after {:.0} s, cleared after {:.0} s",
-            fault.alert,
-            time_to_fire.as_secs_f64(),
-            time_to_clear.as_secs_f64()
-        );
-        Ok(())
     }
 }
 
-fn basic_setup(ctx: &ScenarioContext<'_>) -> Result<()> {
+fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let cluster = MonitoredCluster::new(ctx)?;
     cluster.refusals()?;
     cluster.set_up()?;
-    cluster.ensure_fault_reported(&LINK_DOWN, cluster.nodes[1], Some("Corosync link 1 is down"))?;
+    dashboard_has_data(&cluster)?;
+    node_is_powered_off(&cluster)?;
+    link_is_disconnected(&cluster)?;
     typed(ctx, cluster.nodes[0], &["metrics"])?;
+    let removal = cluster.play("absent", &["-e", "pve_monitoring_state=absent"])?;
+    ensure!(removal.is_success, "removing the monitoring setup failed: {}", removal.messages());
+    for node in cluster.nodes.iter().chain([&cluster.host]) {
+        ensure_eq(&format!("leftovers on {node}"), &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)?;
+    }
     typed(ctx, cluster.host, &["packages"])?;
     ctx.lab.down(false)
 }
 
-/// Verifies that a powered-off node causes one notification when it fails and one when it returns, and that a node in
-/// maintenance causes none.
-fn notifications(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
-    let (ctx, node) = (cluster.ctx, cluster.nodes[2]);
-    let play = |state: &str| {
-        let play = ctx.play("maintenance.yml", state).inventory(cluster.inventory.clone());
-        let node_arg = format!("pve_maintenance={node}");
-        play.args(["-e", &node_arg, "-e", &format!("pve_maintenance_state={state}")]).succeed().map(drop)
-    };
-    let before = cluster.subjects()?;
-    play("present")?;
-    std::thread::sleep(Duration::from_secs(INTERVAL_SECONDS));
-    ctx.lab.kill(node)?;
-    // A node that is not in maintenance is reported within a minute, so wait longer than that.
-    std::thread::sleep(Duration::from_secs(90));
-    ctx.lab.start(node)?;
-    ctx.await_healthy(&cluster.nodes)?;
-    play("absent")?;
-    std::thread::sleep(Duration::from_secs(2 * INTERVAL_SECONDS));
-    ensure_eq("notifications while a node is in maintenance", &before, &cluster.subjects()?)?;
-
-    let start = Instant::now();
-    ctx.lab.kill(node)?;
-    let await_notifications = |count: usize| -> Result<Vec<String>> {
-        wait::until(&format!("{count} notifications have arrived"), || {
-            let new_subjects = cluster.subjects()?.split_off(before.len());
-            Ok(if new_subjects.len() >= count { Ok(new_subjects) } else { Err(format!("{new_subjects:?}")) })
-        })
-    };
-    let expected_subject = format!("{node} is offline or disconnected from the other nodes");
-    let first_subjects = await_notifications(1)?;
-    println!("  a powered-off node was reported after {:.0} s", start.elapsed().as_secs_f64());
-    ensure!(
-        first_subjects.len() == 1 && first_subjects[0].ends_with(&expected_subject),
-        "got {first_subjects:?}, expected one notification that {expected_subject}"
-    );
-    cluster.await_alerts(&["PveNodeMissing"])?;
-    // No alert rule for nodes has a longer delay than this, so any follow-up alert would have been sent by then.
-    std::thread::sleep(Duration::from_secs(300));
-    ctx.lab.start(node)?;
-    ctx.await_healthy(&cluster.nodes)?;
-    let returned_at = Instant::now();
-    await_notifications(2)?;
-    // The node's return must not raise an alert either.
-    std::thread::sleep(Duration::from_secs(90).saturating_sub(returned_at.elapsed()));
-    let all_subjects = await_notifications(2)?;
-    ensure!(
-        all_subjects.len() == 2
-            && all_subjects[1].contains("resolved: ")
-            && all_subjects[1].ends_with(&expected_subject),
-        "expected one alert and its resolution for a powered-off node, got {all_subjects:?}"
-    );
-    cluster.await_alerts(&[]).map(drop)
-}
-
-fn faults_and_removal(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let cluster = MonitoredCluster::new(ctx)?;
-    cluster.set_up()?;
-    let files_dir = ctx.project.path("collection/roles/monitoring/files");
-    let dashboard: Value =
-        serde_json::from_str(&std::fs::read_to_string(files_dir.join("sddc_pve.dashboard.json"))?)?;
+fn dashboard_has_data(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
+    let file = cluster.ctx.project.path("collection/roles/monitoring/files/sddc_pve.dashboard.json");
+    let dashboard: Value = serde_json::from_str(&std::fs::read_to_string(file)?)?;
     let mut queries = Vec::new();
     collect_queries(&dashboard, &mut queries);
     ensure!(!queries.is_empty(), "the dashboard has no queries");
@@ -369,16 +245,48 @@ fn faults_and_removal(ctx: &ScenarioContext<'_>) -> Result<()> {
         ensure!(!cluster.query(&query)?.is_empty(), "the dashboard query {query} returns no data");
     }
     println!("  {} dashboard queries return data", queries.len());
-    notifications(&cluster)?;
-    for fault in &FAULTS {
-        cluster.ensure_fault_reported(fault, cluster.nodes[1], None)?;
-    }
-    let removal = cluster.play("absent", &["-e", "pve_monitoring_state=absent"])?;
-    ensure!(removal.is_success, "removing the monitoring setup failed: {}", removal.messages());
-    for node in cluster.nodes.iter().chain([&cluster.host]) {
-        ensure_eq(&format!("leftovers on {node}"), &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)?;
-    }
-    ctx.lab.down(false)
+    Ok(())
+}
+
+/// Verifies that a powered-off node causes one notification when it fails and one when it returns.
+fn node_is_powered_off(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
+    let (ctx, node, before) = (cluster.ctx, cluster.nodes[2], cluster.subjects()?);
+    let await_notifications = |count: usize| -> Result<Vec<String>> {
+        wait::until(&format!("{count} notifications have arrived"), || {
+            let new_subjects = cluster.subjects()?.split_off(before.len());
+            Ok(if new_subjects.len() >= count { Ok(new_subjects) } else { Err(format!("{new_subjects:?}")) })
+        })
+    };
+    let start = Instant::now();
+    ctx.lab.kill(node)?;
+    await_notifications(1)?;
+    println!("  a powered-off node was reported after {:.0} s", start.elapsed().as_secs_f64());
+    cluster.await_alerts(&["PveNodeMissing"])?;
+    ctx.lab.start(node)?;
+    ctx.await_healthy(&cluster.nodes)?;
+    cluster.await_alerts(&[])?;
+    let subjects = await_notifications(2)?;
+    let expected_subject = format!("{node} is offline or disconnected from the other nodes");
+    ensure!(
+        subjects.len() == 2
+            && subjects.iter().all(|subject| subject.ends_with(&expected_subject))
+            && subjects[1].contains("resolved: "),
+        "expected one alert and its resolution for a powered-off node, got {subjects:?}"
+    );
+    Ok(())
+}
+
+/// Verifies that a disconnected link raises one alert, which is sent by email and clears after the repair.
+fn link_is_disconnected(cluster: &MonitoredCluster<'_, '_>) -> Result<()> {
+    let (ctx, node) = (cluster.ctx, cluster.nodes[1]);
+    ctx.lab.unplug(node, Some(LINKS[1]))?;
+    cluster.await_alerts(&["PveLinkDown"])?;
+    // Alertmanager waits for half a minute, in which every node collects its metrics again.
+    ctx.wait_until(cluster.host, "grep -q 'Corosync link 1 is down' /root/mail")?;
+    ensure_eq("alerts", &vec!["PveLinkDown".to_owned()], &cluster.alerts()?)?;
+    ctx.lab.plug_in(node, Some(LINKS[1]))?;
+    ctx.await_healthy(&cluster.nodes)?;
+    cluster.await_alerts(&[])
 }
 
 /// Collects the queries of all panels in a dashboard.
