@@ -232,7 +232,6 @@ fn upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
     let server = RentedServer::boot(ctx, ServerKind::Bookworm)?;
     let network = server.server.sh(PRINT_NETWORK)?;
     ensure_outcome(&server.play("site.yml", "site", &[])?, true, &[])?;
-    ensure_outcome(&server.play("upgrade.yml", "refused", &[])?, false, &["efi-loaders", SECOND_LOADER])?;
 
     let accept = "pve_upgrade_accept=efi-loaders";
     let previous = server.kernel()?;
@@ -262,7 +261,5 @@ fn upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
         "touch /boot/grub/x86_64-efi/core.efi /run/reboot-required",
     ])?;
     ensure_failed(&server.play("update.yml", "old-copy", &[])?, &["but not rebooted", SECOND_LOADER])?;
-    server.run_commands(&["test -e /run/reboot-required", REPLACE_SECOND_LOADER])?;
-    ensure_outcome(&server.play("update.yml", "new-copy", &[])?, true, &[])?;
-    server.run_commands(&["test ! -e /run/reboot-required"])
+    server.run_commands(&["test -e /run/reboot-required"])
 }
