@@ -343,7 +343,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "packages",
-        description: "wheel, tarball, git URL and checkout each form a cluster with the README's commands, replace an \
+        description: "wheel, tarball, git URL and checkout each work with the README's commands, replace an \
              installation of b4dcb61, and uninstall cleanly",
         run: packages::every_method,
     },

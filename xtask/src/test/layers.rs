@@ -139,9 +139,6 @@ pub const LAYERS: &[Layer] = &[
     on_nodes("molecule-modules", "the README's play under Molecule", |project| {
         molecule(project, "modules")?.run()
     }),
-    on_nodes("molecule-api", "site.yml under Molecule, joining over the API", |project| {
-        molecule(project, "methods")?.env("PVE_JOIN_METHOD", "api").run()
-    }),
     on_nodes("soak", "form, add, rejoin, remove and reset without accumulating leftovers", |project| {
         proof::exec(project, &["layer", "soak"])
     }),

@@ -38,6 +38,12 @@ pub fn fresh(ctx: &ScenarioContext<'_>) -> Result<()> {
     let before = ctx.baseline(&nodes)?;
     let run = ctx.site("check-formed", &["--check", "--diff"])?;
     ensure_eq("changes predicted on a formed cluster", &Vec::<String>::new(), &run.changed)?;
+    // The lab cannot reach the Proxmox package sources, so this variable is only tested in check mode.
+    let preview = ctx.site("sources", &["--check", "--diff", "-e", "pve_repository=no-subscription"])?.output;
+    ensure!(
+        preview.contains("+Components: pve-no-subscription"),
+        "the preview adds no package source:\n{preview}"
+    );
     ctx.ensure_unchanged(&before)
 }
 

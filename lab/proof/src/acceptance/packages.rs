@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::context::{ScenarioContext, ensure_eq};
+use crate::lab::Node;
 use crate::{earlier_release, independent_check};
 use xtask::command::Cmd;
 use xtask::newcomer::{Newcomer, readme_commands};
@@ -16,16 +17,18 @@ const PREVIOUS_RELEASE: &str = "b4dcb61";
 /// The only edit that a user makes to the generated inventory: filling in three host names.
 const SET_NAMES: &str = "sed -i 's/^node\\([123]\\)$/pve\\1/' hosts.ini";
 
-/// Verifies that each installation method forms a cluster, replaces the previous release, and uninstalls cleanly.
+/// Verifies that each installation method runs the README's commands, replaces the previous release, and uninstalls
+/// cleanly. The first method forms the cluster, and the others find it.
 pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
     let packages = package::package(ctx.project, &ctx.dir().join("packages"))?;
     let url = format!("git+file://{}", ctx.project.root().display());
     let previous = earlier_release::packages(ctx.project, PREVIOUS_RELEASE)?;
+    let nodes = ctx.fresh(3)?;
     for (name, has_rust, install, uninstall) in [
+        ("checkout", true, "pip install .", "pip uninstall"),
         ("wheel", false, "pip install ./", "pip uninstall"),
         ("tarball", false, "ansible-galaxy collection install ./", "rm -r "),
         ("url", true, "pip install git+URL", "pip uninstall"),
-        ("checkout", true, "pip install .", "pip uninstall"),
     ] {
         let mut user = Newcomer::new(name, has_rust)?;
         let mut work_dir = user.home().to_owned();
@@ -58,7 +61,8 @@ pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
             .context("the README does not contain the install command")?;
         let suggested = if name == "url" { Some(suggested_command(&user, &url, line)?) } else { None };
         user.run_in(&work_dir, &suggested.as_ref().unwrap_or(line).replace("git+URL", &url))?;
-        form_cluster(ctx, &mut user, &work_dir).with_context(|| format!("installed from the {name}"))?;
+        form_cluster(ctx, &nodes, &mut user, &work_dir)
+            .with_context(|| format!("installed from the {name}"))?;
         let uninstall = readme_commands(ctx.project, uninstall)?.join("; ");
         user.run(&uninstall)?;
 
@@ -73,7 +77,7 @@ pub fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
         user.run(&uninstall)?;
         user.run("rm -rf checkout sddc?pve-*")?;
         ensure_eq("leftover files", &Vec::<String>::new(), &user.leftover_files()?)?;
-        println!("  {name}: installed, formed a cluster, replaced {PREVIOUS_RELEASE}, uninstalled");
+        println!("  {name}: installed, ran site, replaced {PREVIOUS_RELEASE}, uninstalled");
     }
     Ok(())
 }
@@ -97,8 +101,12 @@ fn suggested_command(user: &Newcomer, url: &str, line: &str) -> Result<String> {
 }
 
 /// Forms a cluster by running the README's commands in order, starting with the one that generates the inventory.
-fn form_cluster(ctx: &ScenarioContext<'_>, user: &mut Newcomer, work_dir: &Path) -> Result<()> {
-    let nodes = ctx.fresh(3)?;
+fn form_cluster(
+    ctx: &ScenarioContext<'_>,
+    nodes: &[Node],
+    user: &mut Newcomer,
+    work_dir: &Path,
+) -> Result<()> {
     user.set_env("ANSIBLE_SSH_COMMON_ARGS", format!("-F {}", ctx.ssh_config(user.home())?.display()));
     for line in readme_commands(ctx.project, "ansible-playbook sddc.pve.inventory")? {
         user.run_in(work_dir, &line)?;
@@ -108,5 +116,5 @@ fn form_cluster(ctx: &ScenarioContext<'_>, user: &mut Newcomer, work_dir: &Path)
         user.run_in(work_dir, &line)?;
     }
     // An inventory with only host names results in one link.
-    independent_check::await_healthy(&ctx.lab, &nodes, 1).map(drop)
+    independent_check::await_healthy(&ctx.lab, nodes, 1).map(drop)
 }

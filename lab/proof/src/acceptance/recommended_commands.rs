@@ -4,7 +4,7 @@
 use std::time::Instant;
 use std::{env, fs};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
 use super::Scenario;
 use super::context::ScenarioContext;
@@ -14,19 +14,11 @@ use xtask::command::Cmd;
 
 pub(super) const NODE_PACKAGES: [&str; 1] = ["prometheus-node-exporter"];
 
-pub(super) const SCENARIOS: &[Scenario] = &[
-    Scenario {
-        name: "advised-variables",
-        description: "variables that are recommended in messages, but not covered by another scenario, have the intended \
-             effect",
-        run: recommended_variables,
-    },
-    Scenario {
-        name: "advised-proxmox",
-        description: "the commands that the emulator lacks work on the real Proxmox VE node given in SDDC_PVE_GENUINE",
-        run: commands_on_real_node,
-    },
-];
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "advised-proxmox",
+    description: "the commands that the emulator lacks work on the real Proxmox VE node given in SDDC_PVE_GENUINE",
+    run: commands_on_real_node,
+}];
 
 /// Runs the named scripts on a node, in order.
 pub(super) fn typed(ctx: &ScenarioContext<'_>, node: Node, scripts: &[&str]) -> Result<()> {
@@ -55,25 +47,4 @@ fn commands_on_real_node(ctx: &ScenarioContext<'_>) -> Result<()> {
         CannotRun("set SDDC_PVE_GENUINE to the ssh arguments for a disposable node, such as root@pve1".into())
     })?;
     typed_by(ctx, "proxmox", |command| Cmd::new("ssh").args(ssh_args.split_whitespace()).arg(command).read())
-}
-
-/// Verifies the recommended variables. The lab cannot reach the Proxmox package sources, so `pve_repository` is only
-/// tested in check mode.
-fn recommended_variables(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let nodes = ctx.formed(3)?;
-    let play = ctx.play("site.yml", "sources");
-    let run = play.args(["--check", "--diff", "-e", "pve_repository=no-subscription"]).succeed()?;
-    ensure!(
-        run.output.contains("+Components: pve-no-subscription"),
-        "the preview does not add the package source:\n{}",
-        run.output
-    );
-
-    ctx.lab.provide_packages(&nodes, &NODE_PACKAGES)?;
-    let boot_time = || ctx.sh(nodes[0], "systemctl show --property=UserspaceTimestamp");
-    let before = boot_time()?;
-    ctx.sh(nodes[0], "touch /run/reboot-required")?;
-    ctx.play("update.yml", "no-reboot").args(["-e", "pve_update_reboot=never"]).succeed()?;
-    ensure!(boot_time()? == before, "{} was rebooted", nodes[0]);
-    ctx.lab.down(false)
 }

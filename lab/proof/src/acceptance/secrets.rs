@@ -23,7 +23,7 @@ touch /run/ps-watch.over
 const START_WATCHER: &str =
     "touch /run/begun /run/ps-watch; setsid sh /root/ps-watch.sh </dev/null >/dev/null 2>&1 &";
 /// Prints the files, keys, units and processes that credentials have left on a node.
-const LEFTOVERS_SCRIPT: &str = include_str!("../../../../molecule/methods/left.sh");
+const LEFTOVERS_SCRIPT: &str = include_str!("../../credential-leftovers.sh");
 /// A harmless marker. The script below plants it in the places that are searched.
 const CANARY: &str = "canary-7f3a9c";
 const PLANT_CANARY: &str = "\
@@ -86,6 +86,12 @@ for pid in subprocess.run(["pgrep", "--oldest", "-x", "pmxcfs"], capture_output=
 pub fn never_leak(ctx: &ScenarioContext<'_>) -> Result<()> {
     for method in ["brokered", "api", "expect"] {
         let nodes = ctx.fresh(3)?;
+        if method == "api" {
+            let (before, variables) =
+                (ctx.baseline(&nodes)?, format!("pve_join_method=api pve_join_password={PASSWORD}"));
+            ctx.site("check", &["--check", "--diff", "-e", &variables])?;
+            ctx.ensure_unchanged(&before)?;
+        }
         join_and_search(ctx, &nodes, method).with_context(|| format!("method {method}"))?;
     }
     Ok(())

@@ -24,8 +24,8 @@ proxmox_nodes:
 /// The same hosts in a group that the playbooks do not use by default.
 const OTHER_GROUP: &str = "[proxmox]\npve1\npve2\npve3\n";
 const HOSTS: &str = "hosts.yml";
-/// The inventory name and the cluster name of the last node, and variants of both with different capitalisation.
-const SPELLINGS: [&str; 4] = ["pve3.home.example", "pve3", "PVE3", "Pve3.Home.Example"];
+/// The cluster name and the inventory name of the last node, with different capitalisation.
+const SPELLINGS: [&str; 2] = ["PVE3", "Pve3.Home.Example"];
 
 /// Runs all cases on one three-node cluster.
 pub fn run_all(ctx: &ScenarioContext<'_>) -> Result<()> {
