@@ -116,20 +116,22 @@ impl Site<'_, '_> {
         start_guest(ctx, first, 100, "shared")?;
         ctx.sh(first, "ha-manager add ct:100")?;
         ctx.wait_until(first, "ha-manager status | grep 'ct:100 (pve1, started)'")?;
-        ctx.sh(last, &format!("cp {AUTHKEY} /root/leaked"))?;
+        let (save_key, restore_key) =
+            (format!("cp {AUTHKEY} /root/leaked"), format!("cp /root/leaked {AUTHKEY}"));
+        self.members.iter().try_for_each(|node| ctx.sh(*node, &save_key).map(drop))?;
         let ring = || ctx.sh(first, "corosync-quorumtool -s | grep 'Ring ID'");
         let ring_before = ring()?;
         self.follow(Shell::Admin, &self.section("docs/leaked-secrets.md", "Replace the corosync key")?)?;
         ensure_eq("the membership", &ring_before, &ring()?)?;
 
-        // A node with the leaked key stays outside, and joins as soon as it has the new key.
-        ctx.sh(
-            last,
-            &format!("cp {AUTHKEY} /root/new && cp /root/leaked {AUTHKEY} && systemctl restart corosync"),
-        )?;
+        ctx.sh(last, &format!("{restore_key} && systemctl restart corosync"))?;
         wait::at_most(&ctx.lab, last, "corosync-quorumtool -s", Duration::from_secs(10))?;
         ctx.sh(last, "corosync-quorumtool -s | grep 'Quorate: *No'").context("the leaked key still works")?;
-        ctx.sh(last, &format!("cp /root/new {AUTHKEY} && systemctl restart corosync"))?;
+
+        // The emulator finds its shared /etc/pve by the corosync key, so the next procedure needs the original one.
+        self.members.iter().try_for_each(|node| ctx.sh(*node, &restore_key).map(drop))?;
+        ctx.sh(first, "corosync-cfgtool -R")?;
+        ctx.wait_until(first, "test $(grep -c '\"online\": 1' /etc/pve/.members) = 3")?;
         ctx.await_healthy(self.members)
     }
 
