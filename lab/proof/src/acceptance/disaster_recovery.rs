@@ -105,7 +105,7 @@ pub(super) fn latest_archive(ctx: &ScenarioContext<'_>) -> Result<PathBuf> {
 }
 
 /// Unpacks the archive into the scenario's directory with the documented command, entering the password at its prompt.
-pub(super) fn unpack_with_age(ctx: &ScenarioContext<'_>, file: &std::path::Path) -> Result<()> {
+fn unpack_with_age(ctx: &ScenarioContext<'_>, file: &std::path::Path) -> Result<()> {
     tool::require("age", "age")?;
     let command = format!("age --decrypt {} | tar xz", file.display());
     let password = ARCHIVE_PASSWORD_ARG.split_once('=').unwrap_or_default().1;

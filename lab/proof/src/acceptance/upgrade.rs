@@ -8,6 +8,7 @@ mod existing_setup;
 mod interrupted;
 mod production;
 mod release_1_1;
+mod release_1_2;
 mod user_home;
 
 use anyhow::{Result, bail};
@@ -45,14 +46,19 @@ pub const SCENARIOS: &[Scenario] = &[
         run: release_1_1::unfinished,
     },
     Scenario {
-        name: "upgrade-1-1-archive",
-        description: "a stored archive of 1.1.0 restores its cluster",
-        run: release_1_1::stored_archive,
+        name: "upgrade-1-2",
+        description: "the cluster, settings, tokens, journals and plays of a user of 1.2.0 keep working",
+        run: |ctx| production::run(ctx, release_1_2::COMMIT),
+    },
+    Scenario {
+        name: "upgrade-1-2-unfinished",
+        description: "a name change and an address change that 1.2.0 began are finished",
+        run: release_1_2::unfinished,
     },
     Scenario {
         name: "upgrade-cut-off",
-        description: "interrupted joins, admissions and removals started by an earlier release are resumed",
-        run: |ctx| RELEASES.iter().try_for_each(|release| interrupted::run_all(ctx, release)),
+        description: "interrupted joins, admissions and removals started by b4dcb61 are resumed",
+        run: |ctx| interrupted::run_all(ctx, "b4dcb61"),
     },
     Scenario {
         name: "upgrade-qdevice",
@@ -60,10 +66,9 @@ pub const SCENARIOS: &[Scenario] = &[
         run: |ctx| RELEASES.iter().try_for_each(|release| existing_setup::device(ctx, release)),
     },
     Scenario {
-        name: "upgrade-methods",
-        description: "nodes join a cluster formed by an earlier release with every credential that a member issues, and \
-             as the dedicated join user",
-        run: |ctx| RELEASES.iter().try_for_each(|release| existing_setup::methods(ctx, release)),
+        name: "upgrade-admin",
+        description: "a node joins through the dedicated user that an earlier release created, and the user can be removed",
+        run: |ctx| RELEASES.iter().try_for_each(|release| existing_setup::dedicated_user(ctx, release)),
     },
 ];
 

@@ -1,6 +1,7 @@
 //! Shared fixtures for the backup and restore tests: a three-node cluster and its archive.
 
 mod archive_format;
+mod earlier_releases;
 mod odd_files;
 mod reinstatement;
 mod restoring;

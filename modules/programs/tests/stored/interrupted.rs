@@ -22,7 +22,7 @@ fn recover(fake: &Fake) -> PreviousOperation {
         .unwrap()
 }
 
-fn assert_finished(fake: &Fake) -> Value {
+pub fn assert_finished(fake: &Fake) -> Value {
     match recover(fake) {
         PreviousOperation::Finished(report, _) => report.result,
         other => panic!("{other:?}: {:?}", Journal::all(&fake.node()).unwrap().pop().unwrap().error),

@@ -123,7 +123,8 @@ pub fn kill_and_rerun(
     let watcher = stop_at_step::watch(node, kind, step)?;
     thread::scope(|threads| {
         let play = threads.spawn(|| home.play(label, inventory, playbook, &marked_args));
-        watcher.await_paused()?.context("the operation finished before it could be killed")?;
+        let paused = watcher.await_paused_while(|| !play.is_finished())?;
+        paused.with_context(|| format!("{playbook} ended before the step {step:?}: see {label}.log"))?;
         controller_loss::kill(home.ctx)?;
         stop_at_step::kill(&home.ctx.lab, node)?;
         let run = play.join().map_err(|_| anyhow!("the playbook thread panicked"))??;

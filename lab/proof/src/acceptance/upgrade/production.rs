@@ -1,5 +1,5 @@
-//! A user of 1.0.0 or 1.1.0 upgrades the collection while the cluster is in use. It has API tokens, datacenter
-//! settings, HA, an unused join token and a node in maintenance.
+//! A user of 1.0.0 or a later release upgrades the collection while the cluster is in use. It has API tokens,
+//! datacenter settings, HA, an unused join token and a node in maintenance.
 
 use anyhow::{Result, ensure};
 

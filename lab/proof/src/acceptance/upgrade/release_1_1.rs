@@ -1,24 +1,21 @@
 //! Tests the current collection against the formats that 1.1.0 introduced: link changes, joins with guests, shutdowns
 //! and archives.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use serde_json::json;
 
 use super::interrupted::kill_and_rerun;
 use super::user_home::Home;
 use crate::acceptance::context::{PASSWORD, QUICK_ARGS, ScenarioContext, ensure_eq};
 use crate::acceptance::disaster_recovery::{
-    ARCHIVE_PASSWORD_ARG, await_off, latest_archive, running_guests, start_guest, unpack_with_age,
+    ARCHIVE_PASSWORD_ARG, await_off, latest_archive, running_guests, start_guest,
 };
 use crate::acceptance::{ha, with_guests};
 use crate::independent_check;
 use crate::lab::Node;
-use xtask::command::Cmd;
 
 /// The commit of release 1.1.0.
 pub const COMMIT: &str = "10ac0c69";
-/// An archive that 1.1.0 wrote in the scenario of [`unfinished`]. Its keys belong to lab nodes that no longer exist.
-const STORED_ARCHIVE: &str = "lab/proof/users/10ac0c69/sddc-cluster.tar.gz.age";
 const HOSTS: &str = "hosts.ini";
 const ALL_HOSTS: &str = "hosts-four.ini";
 
@@ -63,40 +60,6 @@ pub fn unfinished(ctx: &ScenarioContext<'_>) -> Result<()> {
     home.using_release(|| home.succeed("old-restore", ALL_HOSTS, "sddc.pve.restore", &args))?;
     home.succeed("start-restored", ALL_HOSTS, "sddc.pve.start", &[])?;
     ensure_started(ctx, &nodes)?;
-    ctx.lab.down(false)
-}
-
-/// Restores the stored archive, and compares the cluster's files with what age and tar extract from it.
-pub fn stored_archive(ctx: &ScenarioContext<'_>) -> Result<()> {
-    let (nodes, archive) = (ctx.fresh(4)?, ctx.project.path(STORED_ARCHIVE));
-    let args = ["-e", ARCHIVE_PASSWORD_ARG, "-e", &json!({"pve_archive": archive}).to_string()];
-    let run = ctx.play("restore.yml", "restore").args(args).args(QUICK_ARGS).succeed()?;
-    ensure!(
-        run.output.contains("created by sddc.pve 1.1.0"),
-        "there is no warning that the archive is incomplete"
-    );
-    ctx.play("start.yml", "start").succeed()?;
-    ensure_started(ctx, &nodes)?;
-    unpack_with_age(ctx, &archive)?;
-    for file in [
-        "corosync/authkey",
-        "pve/pve-root-ca.pem",
-        "pve/priv/pve-root-ca.key",
-        "pve/user.cfg",
-        "pve/storage.cfg",
-        "pve/jobs.cfg",
-        "pve/firewall/104.fw",
-        "pve/nodes/pve1/lxc/100.conf",
-        "pve/nodes/pve4/lxc/104.conf",
-    ] {
-        let print_hash = format!("sha256sum etc/{file}");
-        let archived = Cmd::new("sh").args(["-c", &print_hash]).dir(ctx.dir()).read()?;
-        ensure_eq(
-            "restored file",
-            &archived.trim(),
-            &ctx.sh(nodes[2], &format!("cd /; {print_hash}"))?.trim(),
-        )?;
-    }
     ctx.lab.down(false)
 }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use super::{release_1_1, release_1_2};
 use crate::acceptance::admin_playbooks::issued_token_id;
 use crate::acceptance::context::ScenarioContext;
 use crate::acceptance::play::{Play, Run};
@@ -38,15 +39,11 @@ impl<'s, 'p> Home<'s, 'p> {
     /// Creates the directory of a user who has installed `release`.
     pub fn new(ctx: &'s ScenarioContext<'p>, release: &str) -> Result<Home<'s, 'p>> {
         let dir = ctx.dir().join("home");
-        let source_dir = ctx.project.path(USERS).join(release);
-        for path in tree::list(&source_dir)? {
-            let text =
-                fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-            let destination = dir.join(path.strip_prefix(&source_dir)?);
-            fs::create_dir_all(destination.parent().unwrap_or(&dir))?;
-            fs::write(&destination, with_lab_addresses(&text))
-                .with_context(|| format!("cannot write {}", destination.display()))?;
+        // The user of 1.2.0 has kept the files for 1.1.0, and added to them.
+        if release == release_1_2::COMMIT {
+            copy_with_lab_addresses(&ctx.project.path(USERS).join(release_1_1::COMMIT), &dir)?;
         }
+        copy_with_lab_addresses(&ctx.project.path(USERS).join(release), &dir)?;
         let release_args = if release == WORKAROUND.0 { &WORKAROUND.1[..] } else { &[] };
         let home = Home {
             ctx,
@@ -132,6 +129,17 @@ fn failure_reason(run: &Run) -> String {
         messages if messages.is_empty() => xtask::command::tail(&run.output),
         messages => messages,
     }
+}
+
+fn copy_with_lab_addresses(source_dir: &Path, dir: &Path) -> Result<()> {
+    for path in tree::list(source_dir)? {
+        let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        let destination = dir.join(path.strip_prefix(source_dir)?);
+        fs::create_dir_all(destination.parent().unwrap_or(dir))?;
+        fs::write(&destination, with_lab_addresses(&text))
+            .with_context(|| format!("cannot write {}", destination.display()))?;
+    }
+    Ok(())
 }
 
 fn with_lab_addresses(text: &str) -> String {
