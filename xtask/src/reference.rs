@@ -120,7 +120,7 @@ pub fn check_up_to_date(project: &Project) -> Result<()> {
 
 fn pages(project: &Project) -> Result<BTreeMap<String, String>> {
     stage::for_tests(project)?;
-    venv::ensure(project)?;
+    venv::ensure_ansible(project)?;
     let mut pages = modules::pages(&ansible_docs(project, "module")?)?;
     let output = Cmd::new(build::binary(project, build::DOCS_PROGRAM)?).read()?;
     let DocsOutput { checks, checklist_ids } =

@@ -37,6 +37,12 @@ pub fn ensure_ansible(project: &Project) -> Result<()> {
     install(project, ANSIBLE_MARKER, &["ansible-core", "--constraint"])
 }
 
+/// Like [`ensure`], but installs only the packages that `cargo xtask test` uses.
+pub fn ensure_test_packages(project: &Project) -> Result<()> {
+    let selection = ["ansible-core", "ansible-runner", "mitogen", "pytest", "--constraint"];
+    install(project, "tests-from.txt", &selection)
+}
+
 /// Runs pip with `selection` and the path of the requirements, unless the file `marker` shows that this has been done.
 fn install(project: &Project, marker: &str, selection: &[&str]) -> Result<()> {
     let requirements = fs::read_to_string(project.path(REQUIREMENTS)).context(REQUIREMENTS)?;

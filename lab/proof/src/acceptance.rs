@@ -415,7 +415,10 @@ fn scenarios() -> impl Iterator<Item = &'static Scenario> {
 pub fn run(project: &Project, args: &[String]) -> Result<()> {
     let selected = select(args)?;
     stage::for_tests(project)?;
-    venv::ensure(project)?;
+    // The test command has already installed the packages that the scenario needs.
+    if !xtask::build::was_just_built(project) {
+        venv::ensure(project)?;
+    }
     let logs = project.target().join("acceptance");
     let run_scenario = |scenario: &Scenario| {
         let ctx = ScenarioContext::open(project, scenario.name)?;

@@ -86,7 +86,8 @@ pub fn alerts(project: &Project) -> Result<()> {
 }
 
 fn pytest(project: &Project, args: impl IntoIterator<Item = String>) -> Result<()> {
-    prepare(project)?;
+    venv::ensure_test_packages(project)?;
+    stage::for_tests(project)?;
     program(project, "python")
         .args(["-m", "pytest", "-q", "-p", "no:cacheprovider"])
         .args(args)

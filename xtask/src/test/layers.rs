@@ -51,6 +51,11 @@ impl Layer {
         LAYERS.iter().find(|layer| layer.name == name)
     }
 
+    /// Sets the layers that must pass first.
+    const fn after(self, prerequisites: &'static [&'static str]) -> Layer {
+        Layer { prerequisites, ..self }
+    }
+
     /// Marks the layer as one that `cargo xtask test` runs when given no arguments.
     const fn by_default(self) -> Layer {
         Layer { is_default: true, ..self }
@@ -69,7 +74,7 @@ const fn tool(name: &'static str, description: &'static str, run: LayerFn) -> La
 
 /// Defines a layer that checks the staged collection.
 const fn staged(name: &'static str, description: &'static str, run: LayerFn) -> Layer {
-    Layer { prerequisites: &["build", "venv"], ..tool(name, description, run) }
+    tool(name, description, run).after(&["build", "venv"])
 }
 
 /// Defines a layer that runs on lab nodes.
@@ -80,20 +85,25 @@ const fn on_nodes(name: &'static str, description: &'static str, run: LayerFn) -
 /// All layers, in the order in which they run within their lane.
 pub const LAYERS: &[Layer] = &[
     cargo("build", "the collection and its binaries", stage::for_tests).by_default(),
-    tool("venv", "ansible-core and tools at their pinned versions", venv::ensure).by_default(),
-    staged("image", "the Debian base image for the lab nodes", |project| {
+    tool("ansible", "ansible-core and pytest at their pinned versions", venv::ensure_test_packages)
+        .by_default(),
+    tool("venv", "the linters, Molecule and the packaging tools at their pinned versions", venv::ensure),
+    tool("image", "the Debian base image for the lab nodes", |project| {
         proof::exec(project, &["lab", "base"])
     })
+    .after(&["build"])
     .by_default(),
     cargo("unit", "plans, parsers and modules, run against a fake root", unit).by_default(),
-    staged("action", "the plugins", collection::action).by_default(),
-    staged(
+    tool("action", "the plugins", collection::action).after(&["build", "ansible"]).by_default(),
+    tool(
         "reference",
         "the module, variable and check references are up to date",
         reference::check_up_to_date,
     )
+    .after(&["build", "ansible"])
     .by_default(),
     on_nodes("playbooks", "site.yml and check.yml on three nodes", |project| scenario(project, "playbooks"))
+        .after(&["build", "ansible", "image"])
         .by_default(),
     on_nodes("playbooks-three", "the playbooks that maintain a cluster, on three nodes", |project| {
         scenario(project, "playbooks-three")
@@ -113,16 +123,11 @@ pub const LAYERS: &[Layer] = &[
         shipped,
     ),
     cargo("parsers", "parsers with many more cases and much larger input", parsers),
-    Layer {
-        prerequisites: &["venv"],
-        ..cargo("differential", "argument validation matches ansible-core", differential)
-    },
-    Layer {
-        prerequisites: &["venv"],
-        ..cargo("drift", "the simulator runs the playbooks as ansible-core does", |project| {
-            build::dev_cargo(project, "test")?.args(["--quiet", "--test", "drift"]).run()
-        })
-    },
+    cargo("differential", "argument validation matches ansible-core", differential).after(&["venv"]),
+    cargo("drift", "the simulator runs the playbooks as ansible-core does", |project| {
+        build::dev_cargo(project, "test")?.args(["--quiet", "--test", "drift"]).run()
+    })
+    .after(&["venv"]),
     tool("workflow", "actionlint accepts the GitHub workflow", workflow),
     staged("manual", "ansible-doc shows every module and role", collection::manual),
     staged("sanity", "ansible-test's sanity tests for collections", sanity::sanity),
