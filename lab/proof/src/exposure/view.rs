@@ -49,7 +49,7 @@ pub fn script(files: &[&str], units: &[&str]) -> String {
          ss -Huln | sed 's/^/socket UDP /'
          {{ find /etc /root /run /srv /usr/local /var -xdev -path '*sddc*' -not -path '/run/systemd/*' \
                -not -path '/var/tmp/systemd-private-*' -not -path '/var/log/pve/*' \
-               -printf 'file %u %m %p\\n'
+               \\( -type l -printf 'file %u 0 %p\\n' -o -printf 'file %u %m %p\\n' \\)
            find /etc/pve/priv -path '*sddc*' -printf 'file %u %m %p\\n'
            find {files} -maxdepth 0 -printf 'file %u %m %p\\n'; }} 2>/dev/null || true
          systemctl list-units --plain --no-legend 'sddc-pve*' | sed 's/^/unit /'
