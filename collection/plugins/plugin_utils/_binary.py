@@ -11,6 +11,7 @@ the binary is uploaded only if it is missing. This mechanism is the same for eve
 from __future__ import annotations
 
 import functools
+import gzip
 import hashlib
 import re
 from pathlib import Path
@@ -61,9 +62,9 @@ RUN = (
     'then case "' + STAT + '" in {valid_stat}) {environment} "$d/pve" -; exit;; esac; fi; '
     'cat >/dev/null; echo "MISSING $(uname -s) $(uname -m)"; exit {missing}'
 )
-# Installs and runs the binary. Stdin carries the binary followed by the arguments. The upload is verified,
-# synced and then renamed, so a partial binary is never visible. Only the newest caches are kept, including
-# those of other controllers.
+# Installs and runs the binary. Stdin carries the compressed binary followed by the arguments. The upload is
+# verified, synced and then renamed, so a partial binary is never visible. Only the newest caches are kept,
+# including those of other controllers.
 UPLOAD = (
     LOCATE + '; refuse() {{ cat >/dev/null; echo "$1" >&2; exit {refused}; }}; '
     '(umask 077; mkdir -p {base}) || refuse "cannot create "{base}; '
@@ -71,7 +72,7 @@ UPLOAD = (
     '[ -O "$d" ] && [ ! -L "$d" ] && [ -d "$d" ] '
     '|| refuse "$d is not a directory owned by $(id -un): remove it, or set ansible_remote_tmp"; '
     't=$(mktemp "$d/pve.XXXXXX") || refuse "cannot write to $d"; '
-    'if head -c {size} >"$t" && [ "$(sha256sum <"$t")" = "{checksum}  -" ] && chmod 700 "$t" '
+    'if head -c {size} | gzip -d >"$t" && [ "$(sha256sum <"$t")" = "{checksum}  -" ] && chmod 700 "$t" '
     '&& touch -d @{time} "$t" && sync "$t" && mv -f "$t" "$d/pve"; then :; '
     'else rm -f "$t"; refuse "the binary uploaded to $d is incomplete or corrupt"; fi; '
     "ls -dt {base}/sddc.pve-* 2>/dev/null | tail -n +{keep} | while read -r old; do "
@@ -212,7 +213,7 @@ class BinaryAction(ModuleRunner):
             wrap_async = self._task.async_val and not self._connection.has_native_async
             data = self._execute_module(task_vars=task_vars, wrap_async=wrap_async)
             if "Exec format error" in f"{data.get('module_stdout')}{data.get('module_stderr')}":
-                self._binary_for({"stdout": "", "stderr": ""})
+                self._supported_architecture({"stdout": "", "stderr": ""})
         return data
 
     def binary_to_upload(self) -> Path:
@@ -258,8 +259,10 @@ class BinaryAction(ModuleRunner):
         if response["rc"] == TERMINAL or "you must have a tty" in response["stderr"]:
             return None
         if response["rc"] == MISSING or response["rc"] in NOT_STARTED:
-            binary = self._binary_for(response)
-            checksum = hashlib.sha256(binary).hexdigest()
+            machine = self._supported_architecture(response)
+            checksum = checksums(self.program)[machine]
+            # By default, Ansible lets ssh compress all data, at a level that takes three times as long.
+            binary = gzip.compress(shipped_binaries(self.program)[machine].read_bytes(), compresslevel=1)
             upload = UPLOAD.format(
                 refused=REFUSED,
                 size=len(binary),
@@ -275,8 +278,8 @@ class BinaryAction(ModuleRunner):
             self._check_started(response)
         return self.parsed_result(response)
 
-    def _binary_for(self, response: dict[str, Any]) -> bytes:
-        """Return the binary for the architecture that the host reported."""
+    def _supported_architecture(self, response: dict[str, Any]) -> str:
+        """Return the architecture that the host reported, or fail if there is no binary for it."""
         match = re.search(r"^MISSING (\S+) (\S+)\s*$", response["stdout"], re.MULTILINE)
         if match is None:
             # A copy exists but could not be started, so the script did not print the architecture.
@@ -287,8 +290,7 @@ class BinaryAction(ModuleRunner):
                 f"could not determine the host's architecture: {response['stdout']}{response['stderr']}"
             )
         system, machine = match.groups()
-        path = shipped_binaries(self.program).get(machine)
-        if path is None or system != "Linux":
+        if machine not in shipped_binaries(self.program) or system != "Linux":
             supported = ", ".join(f"Linux {name}" for name in shipped_binaries(self.program))
             message = (
                 f"{system} {machine} is not supported: this copy of the collection is built for {supported}"
@@ -296,7 +298,7 @@ class BinaryAction(ModuleRunner):
             if getattr(self._connection, "transport", None) == "local":
                 message += f". This task runs on the controller: use a {supported} controller for it"
             raise AnsibleActionFail(message)
-        return path.read_bytes()
+        return machine
 
     @staticmethod
     def _check_started(response: dict[str, Any]) -> None:

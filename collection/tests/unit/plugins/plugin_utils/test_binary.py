@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Tests the action plugin against a real shell. Only the connection is faked: the host is a directory."""
 
+import gzip
 import json
 import os
 import pty
@@ -14,6 +15,7 @@ from ansible.plugins.action import ActionBase
 from ansible.plugins.loader import connection_loader
 from ansible_collections.sddc.pve.plugins.plugin_utils import _binary
 
+COMPRESS = gzip.compress
 MODULE = b"""#!/bin/sh
 printf '{"changed": false, "by": "%s", "word": "%s", "arguments": ' "$0" "$WORD"; cat; echo '}'
 """
@@ -172,15 +174,13 @@ def test_planted_symlink_is_refused(host, action):
     assert not list((host.home / "target").iterdir())
 
 
-def test_corrupt_upload_is_not_cached(host, action, monkeypatch):
-    original = action._binary_for
-    monkeypatch.setattr(action, "_binary_for", lambda response: original(response)[:-1] + b"\0")
-    original_execute = host.execute
-
-    def tampering(cmd, in_data=None, **options):
-        return original_execute(cmd, in_data=in_data.replace(b"\0", b"\1"), **options)
-
-    monkeypatch.setattr(host, "execute", tampering)
+@pytest.mark.parametrize(
+    "compress",
+    [lambda data: COMPRESS(data)[:-9], lambda data: COMPRESS(data[:-1] + b"\0")],
+    ids=["truncated", "different content"],
+)
+def test_corrupt_upload_is_not_cached(host, action, monkeypatch, compress):
+    monkeypatch.setattr(gzip, "compress", lambda data, **_options: compress(data))
     with pytest.raises(AnsibleActionFail, match="is incomplete or corrupt"):
         action.run(task_vars={})
     [cache] = host.caches()
@@ -274,9 +274,9 @@ def test_lost_connection_is_reported_as_a_connection_failure(host, action, monke
         action.run(task_vars={})
 
 
-def test_output_that_is_not_json_is_a_failure(shipped, action):
+def test_output_that_is_not_json_is_a_failure(shipped, host):
     shipped.write_text("#!/bin/sh\necho oops; exit 1\n")
-    result = action.run(task_vars={})
+    result = make_action(host).run(task_vars={})
     assert result["failed"]
     assert result["module_stdout"] == "oops\n"
 
