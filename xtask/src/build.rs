@@ -30,6 +30,8 @@ pub const DOCS_PROGRAM: &str = "module-docs";
 /// Maximum size of the `pve` binary in bytes. The binary is copied to each node once.
 const MAX_SIZE: usize = 13_000_000;
 const STATIC_FLAG: &str = "-Ctarget-feature=+crt-static";
+/// The optimised binaries abort on a panic, so they do not need the tables for unwinding the stack.
+const NO_UNWINDING_FLAG: &str = "-Cforce-unwind-tables=no";
 
 /// A built and checked binary.
 pub struct Binary {
@@ -99,15 +101,20 @@ pub fn dev_binary(project: &Project, name: &str) -> Result<PathBuf> {
     Ok(project.cargo_target().join(host_triple()?).join("debug").join(name))
 }
 
-/// Builds the binaries that the collection and the lab need, once per process.
+/// Builds the binaries that the collection needs, once per process.
 pub fn ensure_dev_build(project: &Project) -> Result<()> {
     static IS_BUILT: Mutex<bool> = Mutex::new(false);
     let mut is_built = IS_BUILT.lock().unwrap_or_else(PoisonError::into_inner);
     if !*is_built && !was_just_built(project) {
-        build_for_staging(project)?.arg("--bin=proof").run()?;
+        build_for_staging(project)?.run()?;
         *is_built = true;
     }
     Ok(())
+}
+
+/// Builds the binaries of the collection, and those that run the tests on nodes, in a single run of cargo.
+pub fn with_scenarios(project: &Project) -> Result<()> {
+    build_for_staging(project)?.args(["--bin=lab", "--bin=proof"]).run()
 }
 
 fn build_for_staging(project: &Project) -> Result<Cmd> {
@@ -124,7 +131,10 @@ pub fn for_tests(project: &Project) -> Result<Vec<Binary>> {
 /// Builds the collection's binaries and [`DOCS_PROGRAM`] for an installation from source. The user is waiting, so this
 /// is a single build that optimises each crate separately.
 pub fn for_source_install(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
-    build_for_staging(project)?.arg("--profile=pip").run()?;
+    build_for_staging(project)?
+        .arg("--profile=pip")
+        .env("CARGO_ENCODED_RUSTFLAGS", rustflags(project))
+        .run()?;
     let output_dir = project.cargo_target().join(host_triple()?).join("pip");
     let binaries = PROGRAMS.into_iter().map(|program| inspect_binary(program, output_dir.join(program)));
     Ok((binaries.collect::<Result<_>>()?, output_dir.join(DOCS_PROGRAM)))
@@ -201,11 +211,11 @@ fn static_binary_arch(bytes: &[u8]) -> Result<&'static str> {
     }
 }
 
-/// Returns the flags for a static build that is reproducible regardless of the location of the checkout and of cargo's
-/// home directory.
+/// Returns the flags for the optimised binaries. They are static, and reproducible regardless of the location of the
+/// checkout and of cargo's home directory.
 fn rustflags(project: &Project) -> String {
     let home = std::env::var("CARGO_HOME").or_else(|_| std::env::var("HOME").map(|home| home + "/.cargo"));
-    let mut flags = vec![STATIC_FLAG.to_owned()];
+    let mut flags = vec![STATIC_FLAG.to_owned(), NO_UNWINDING_FLAG.to_owned()];
     flags.push(format!("--remap-path-prefix={}=.", project.root().display()));
     flags.extend(home.map(|home| format!("--remap-path-prefix={home}=cargo")));
     flags.join("\u{1f}")

@@ -84,7 +84,11 @@ const fn on_nodes(name: &'static str, description: &'static str, run: LayerFn) -
 
 /// All layers, in the order in which they run within their lane.
 pub const LAYERS: &[Layer] = &[
-    cargo("build", "the collection and its binaries", stage::for_tests).by_default(),
+    cargo("build", "the collection, its binaries and the scenarios", |project| {
+        build::with_scenarios(project)?;
+        stage::for_tests(project)
+    })
+    .by_default(),
     tool("ansible", "ansible-core and pytest at their pinned versions", venv::ensure_test_packages)
         .by_default(),
     tool("venv", "the linters, Molecule and the packaging tools at their pinned versions", venv::ensure),
@@ -145,7 +149,7 @@ pub const LAYERS: &[Layer] = &[
         molecule(project, "modules")?.run()
     }),
     on_nodes("soak", "form, add, rejoin, remove and reset without accumulating leftovers", |project| {
-        proof::exec(project, &["layer", "soak"])
+        proof::exec(project, &["short-soak"])
     }),
 ];
 
