@@ -2,7 +2,7 @@
 """What a release offered is still there: modules, options, results, checks, playbooks, roles, variables,
 alerts and commands.
 
-``promises.json`` has what 1.2.0 and the builds before it offered, with one entry on each line.
+``promises.json`` has what 1.3.0 and the builds before it offered, with one entry on each line.
 ``python test_promises.py COLLECTION`` adds what the built collection of a later release offers.
 """
 
@@ -21,17 +21,6 @@ PROMISES = HERE.with_name("promises.json")
 # What the later type takes in place of the former: everything that the former took.
 WIDER = {("int", "str")}
 KEPT = ("type", "elements", "default", "choices", "aliases")
-# Documented defaults that were a former name, or that did not describe what omitting the option does.
-# Omitting these options still has the same effect, which the modules' own tests verify.
-CORRECTED_DEFAULTS = {
-    "pve_cluster_join.method": None,
-    "pve_preflight.bridges": None,
-    "pve_preflight.purpose": None,
-    "pve_preflight_info.bridges": None,
-    "pve_preflight_info.purpose": None,
-    "pve_update.state": None,
-    "role recover.main.pve_recover": "diagnose",
-}
 # A playbook has no argument specs: its variables are the names in its code that are not a module's or role's.
 PLAYBOOK_VARIABLE = re.compile(r"#.*|(?<![\w.])(pve_\w*[a-z0-9])\b")
 # docs/compatibility.md leaves it out.
@@ -164,8 +153,6 @@ def broken(promised, today):
 
 def test_what_a_release_offered_is_still_there():
     promised = json.loads(PROMISES.read_text())
-    for name, default in CORRECTED_DEFAULTS.items():
-        promised[name]["default"] = default
     assert list(broken(promised, offered(COLLECTION))) == []
 
 
