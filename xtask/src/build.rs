@@ -27,6 +27,8 @@ pub const PROGRAMS: [&str; 3] = [NODE_PROGRAM, "pve-provision", LAB_PROGRAM];
 pub const LAB_PROGRAM: &str = "pve-lab-host";
 /// The name of the binary that renders the documentation of the modules. It is not part of the collection.
 pub const DOCS_PROGRAM: &str = "module-docs";
+/// The names of the binaries that run the tests on nodes.
+const SCENARIO_PROGRAMS: [&str; 2] = ["lab", "proof"];
 /// Maximum size of the `pve` binary in bytes. The binary is copied to each node once.
 const MAX_SIZE: usize = 13_000_000;
 const STATIC_FLAG: &str = "-Ctarget-feature=+crt-static";
@@ -114,7 +116,7 @@ pub fn ensure_dev_build(project: &Project) -> Result<()> {
 
 /// Builds the binaries of the collection, and those that run the tests on nodes, in a single run of cargo.
 pub fn with_scenarios(project: &Project) -> Result<()> {
-    build_for_staging(project)?.args(["--bin=lab", "--bin=proof"]).run()
+    build_for_staging(project)?.args(SCENARIO_PROGRAMS.map(|program| format!("--bin={program}"))).run()
 }
 
 fn build_for_staging(project: &Project) -> Result<Cmd> {
@@ -159,7 +161,8 @@ pub fn example(project: &Project, name: &str) -> Result<PathBuf> {
 
 /// Builds one of the workspace's binaries, and returns its path.
 pub fn binary(project: &Project, name: &str) -> Result<PathBuf> {
-    if !was_just_built(project) {
+    let is_in_build_layer = name == DOCS_PROGRAM || SCENARIO_PROGRAMS.contains(&name);
+    if !(is_in_build_layer && was_just_built(project)) {
         dev_cargo(project, "build")?.args(["--bin", name]).run()?;
     }
     dev_binary(project, name)

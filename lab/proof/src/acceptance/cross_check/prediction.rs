@@ -67,7 +67,7 @@ impl Prediction {
     /// Runs a case in the simulator, and saves the result with the scenario's logs.
     pub fn of(ctx: &ScenarioContext<'_>, case: &Case) -> Result<Self> {
         let (node, operation, step) = case.moment;
-        let text = Cmd::new(build::dev_binary(ctx.project, "simulate")?)
+        let text = Cmd::new(build::binary(ctx.project, "simulate")?)
             .args(["predict", case.scenario, case.fault.name(), node, operation, step])
             .read()?;
         fs::write(ctx.dir().join("prediction.json"), &text)?;
