@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::faults::TEMPORARY_FILE;
 use crate::node::corosync::Config;
 use crate::node::pmxcfs::{MOUNT_POINT, SHARED_CONF};
 use crate::node::tree::descendants;
@@ -39,11 +40,7 @@ impl World {
     pub fn configuration(&self, node: usize) -> Configuration {
         let local = CONFIGURATION_DIRECTORIES.map(|path| descendants(&self.nodes[node].disk.tree, path));
         let shared = self.pmxcfs(node).map(|pmxcfs| descendants(&pmxcfs.database.tree, MOUNT_POINT));
-        let entries = local
-            .into_iter()
-            .chain(shared)
-            .flatten()
-            .filter(|(path, _)| &***path != RECORDS && !TRANSIENT.iter().any(|part| path.contains(part)));
+        let entries = local.into_iter().chain(shared).flatten().filter(|(path, _)| is_configuration(path));
         Configuration(entries.map(|(path, entry)| (path.clone(), entry.data.clone())).collect())
     }
 
@@ -98,6 +95,13 @@ impl World {
             }
         }
     }
+}
+
+/// Whether a file is part of a node's configuration. The collection's temporary files are exempt only in pmxcfs, where a
+/// node that has lost quorum cannot remove them.
+fn is_configuration(path: &str) -> bool {
+    let is_shared_temp_file = path.starts_with(MOUNT_POINT) && path.contains(TEMPORARY_FILE);
+    path != RECORDS && !is_shared_temp_file && !TRANSIENT.iter().any(|part| path.contains(part))
 }
 
 fn state_of(journal: &str) -> Value {

@@ -6,7 +6,7 @@ use crate::node::systemd::JOB_PROCESS;
 use crate::world::{Effect, World};
 
 /// The part of a name that marks the product's temporary files.
-const TEMPORARY_FILE: &str = ".sddc.";
+pub const TEMPORARY_FILE: &str = ".sddc.";
 
 /// A kind of fault. It strikes the process or node that is about to have an effect, and lasts until the playbook ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

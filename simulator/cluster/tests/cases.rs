@@ -138,6 +138,16 @@ fn add_fault(case: &mut Case, fault: Fault, text: &str) {
 }
 
 #[test]
+fn a_rollback_may_leave_a_temporary_file_in_pmxcfs() {
+    let mut case = Case { scenario: Scenario::named("rename").unwrap(), faults: Vec::new(), seed: 78359 };
+    let is_write = |text: &str| text.starts_with("write /etc/pve/priv/sddc-pve/.name-changes.json");
+    let write = case.run().effects.iter().position(|effect| is_write(&effect.description)).unwrap();
+    case.faults.push((Kill, write));
+    add_fault(&mut case, PeerPowerLoss, "rename to /var/lib/sddc-pve/operations/");
+    assert_eq!(case.run().violations, [""; 0], "cargo xtask simulate replay {case}");
+}
+
+#[test]
 fn a_case_follows_as_many_pieces_of_advice_as_it_has_faults() {
     let mut case = Case { scenario: Scenario::named("rename").unwrap(), faults: Vec::new(), seed: 77004 };
     add_fault(&mut case, PeerPowerLoss, "rename to /etc/pve/nodes/pve9/qemu-server/");

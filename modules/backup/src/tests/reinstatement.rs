@@ -159,6 +159,8 @@ fn failback_is_disabled_until_the_preferred_node_is_started() {
         &run_step(&fake, json!({"step": "failback", "names": ["pve1"]})),
         "failback is disabled for vm:102 until pve1",
     );
+    // An earlier attempt was interrupted while it wrote the record.
+    fake.write("/etc/pve/priv/sddc-pve/held-failback/.pve1.sddc.x7Gk2a", "vm:102\n");
     servicing::outage::Hold::default().activate(&fake.node()).unwrap();
     let start = invocation(&servicing::modules::pve_start::MODULE, json!({"cluster_name": "oracle"}));
     for (status, is_postponed) in [("", true), ("tank zfspool active 9 9 9 1%\n", false)] {

@@ -333,10 +333,18 @@ impl Node {
 /// The mount point of the cluster file system.
 const MOUNT_POINT: &str = "/etc/pve";
 
+/// The part of a name that marks a temporary file.
+const TEMP_FILE_INFIX: &str = ".sddc.";
+
 /// Returns the name prefix of the temporary file that is written before it replaces `name`. Random letters follow the
 /// prefix.
 fn temp_file_prefix(name: &str) -> String {
-    format!(".{name}.sddc.")
+    format!(".{name}{TEMP_FILE_INFIX}")
+}
+
+/// Whether a directory entry is the temporary file of a write.
+pub fn is_temp_file(name: &str) -> bool {
+    name.starts_with('.') && name.contains(TEMP_FILE_INFIX)
 }
 
 /// Whether an error means that there is nothing to read, for example because a path component is not a directory or

@@ -31,7 +31,7 @@ use crate::https::{Exchange, HttpsError, Reply};
 pub use datagrams::{Socket, UdpSocket};
 pub use deadline::{Deadline, Progress};
 pub use file_system::{Access, File, FileKind, FileSystem, LockKind, Metadata};
-pub use files::{FileMode, WriteOutcome, explain_write_error};
+pub use files::{FileMode, WriteOutcome, explain_write_error, is_temp_file};
 pub use lock::Lock;
 pub use random::Random;
 pub use real::RealHost;

@@ -116,8 +116,9 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
             "run sddc.pve.start on all members",
         );
     }
-    // Other nodes that are online report their own failback hold.
     let mut awaited_nodes = node.list(outage::failback::HELD_FAILBACK)?;
+    awaited_nodes.retain(|name| !host::is_temp_file(name));
+    // Other nodes that are online report their own failback hold.
     awaited_nodes.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
     if !awaited_nodes.is_empty() {
         let hint = format!(

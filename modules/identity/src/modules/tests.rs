@@ -5,6 +5,7 @@ use std::time::Duration;
 use fake::Fake;
 use fake::fixtures::{assert_unchanged, conf_with_second_node, state, with_check_mode};
 use fake::harness::{fields, invocation, run_module};
+use host::paths::MAINTENANCE;
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
 
@@ -212,6 +213,15 @@ fn interrupted_move_is_finished_or_reversed_but_not_redirected() {
         "has not finished moving pve1",
     );
     assert_refused(&cluster.rename(json!({"pve1": "pve9"})), "run sddc.pve.readdress to finish");
+}
+
+#[test]
+fn maintenance_record_prevents_renaming_but_its_temporary_file_does_not() {
+    let cluster = Cluster::new();
+    cluster.first.write(&format!("{MAINTENANCE}/.pve2.json.sddc.x7Gk2a"), "");
+    assert_eq!(cluster.rename(json!({"pve1": "pve9"}))["msg"], "pve1 becomes pve9");
+    cluster.first.write(&format!("{MAINTENANCE}/pve2.json"), "{}");
+    assert_refused(&cluster.rename(json!({"pve1": "pve9"})), "a node is in maintenance");
 }
 
 #[test]

@@ -223,3 +223,13 @@ fn unfinished_change_of_an_address_or_a_name_is_an_error() {
         );
     }
 }
+
+#[test]
+fn held_failback_is_reported_but_the_temporary_file_of_its_record_is_not() {
+    for (file, is_reported) in [("pve1", true), (".pve1.sddc.x7Gk2a", false)] {
+        let fake = healthy_member("pve1", "10.88.0.11");
+        fake.write(&format!("/etc/pve/priv/sddc-pve/held-failback/{file}"), "vm:102\n");
+        let checks = inspect(&fake.node(), &expected(&ALL_NODES), Duration::from_secs(1)).checks;
+        assert_eq!(checks.iter().any(|check| check.hint.contains("enable failback")), is_reported, "{file}");
+    }
+}
