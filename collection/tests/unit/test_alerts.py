@@ -16,6 +16,8 @@ from debian_programs import program
 
 RULES = Path(__file__).resolve().parents[2] / "roles/monitoring/files"
 DAY = 86400
+# The minutes until a forecast can fire: a day of samples, and then the delay of the alert.
+FORECAST = 24 * 60 + 40
 NODES = ("pve1", "pve2", "pve3")
 # Maps each series to a constant value, or to one value per minute in promtool's notation.
 Series = dict[str, float | str]
@@ -114,7 +116,7 @@ HEALTHY: Series = {
     **votes(3, 3, 3),
     **{on(node, "sddc_pve_votes_needed"): 2 for node in NODES},
     **{on(node, "up"): 1 for node in NODES},
-    **{on(node, "sddc_pve_last_look_timestamp_seconds"): "0+60x70" for node in NODES},
+    **{on(node, "sddc_pve_last_look_timestamp_seconds"): f"0+60x{FORECAST}" for node in NODES},
 }
 PEER_OFFLINE: Series = {on("pve1", "sddc_pve_peer_online", peer="pve2"): 0}
 NODE_OFF = PEER_OFFLINE | {on("pve2", "up"): 0} | osds("up", 1, 0, 1) | health("OSD_DOWN", "OSD_HOST_DOWN")
@@ -213,7 +215,9 @@ FORMER = {
     ),
     "CephPGNotScrubbed": Case(health("PG_NOT_SCRUBBED"), "CephPGNotScrubbed", 61),
     "CephPGNotDeepScrubbed": Case(health("PG_NOT_DEEP_SCRUBBED"), "CephPGNotDeepScrubbed", 61),
-    "CephPoolGrowthWarning": Case(pool(pool_percent_used="0.5+0.001x70"), "CephPoolGrowthWarning", 33),
+    "CephPoolGrowthWarning": Case(
+        pool(pool_percent_used="0.5+0.0001x1500"), "CephPoolGrowthWarning", FORECAST
+    ),
     "CephSlowOps, counted": Case({"ceph_healthcheck_slow_ops": 3}, "CephSlowOps"),
     "CephDaemonSlowOps": Case(
         {'ceph_daemon_health_metrics{type="SLOW_OPS", ceph_daemon="osd.0"}': 3}, "CephDaemonSlowOps"
@@ -224,7 +228,7 @@ FORMER = {
     "CephMgrPrometheusModuleInactive, standby": Case({STANDBY: 0}, "CephMgrPrometheusModuleInactive@pve2"),
     "PrometheusJobMissing": Case({MANAGER: "_", "ceph_health_status": "_"}, "PrometheusJobMissing"),
     "CephNodeRootFilesystemFull": Case(root("400-1x70"), "PveRootFull@pve1", 33),
-    "CephNodeDiskspaceWarning": Case(root("5000-1x70"), "CephNodeDiskspaceWarning@pve1", 33),
+    "CephNodeDiskspaceWarning": Case(root("5000-1x1500"), "CephNodeDiskspaceWarning@pve1", FORECAST),
     "CephNodeNetworkPacketDrops": Case(packets("eno1", "drop", 660), "CephNodeNetworkPacketDrops@pve1"),
     "CephNodeNetworkPacketErrors": Case(packets("eno1", "errs", 7), "CephNodeNetworkPacketErrors@pve1"),
     "CephNodeInconsistentMTU": Case(mtus("eno1", 9000, 9000, 1500), "CephNodeInconsistentMTU@pve3"),
@@ -235,6 +239,8 @@ FORMER = {
 # Conditions that are harmless, or that are only a consequence of another problem.
 QUIET = {
     "healthy": Case(pool(pg_total=32, pg_active=32, pg_clean=32, pool_percent_used=0.5) | root(5000), "", 33),
+    "an upload to a new node": Case(root("5000x9 4800x60"), "", 60),
+    "a first guest in a new pool": Case(pool(pool_percent_used="0x9 0.02x60"), "", 60),
     "a standby that Ceph lists": Case({STANDBY: 0, 'ceph_mgr_status{ceph_daemon="mgr.pve2"}': 0}, ""),
     "disks of two sizes": Case(osds("numpg", 100, 100, 25) | osds("stat_bytes", 4, 4, 1), ""),
     "a disk that restarts": Case(osds("up", "1 1 0 1x10"), ""),
@@ -290,7 +296,7 @@ CASES = FORMER | QUIET | ACCEPTED | FAILED_SCRAPES
 
 def as_test(name: str, case: Case) -> dict[str, Any]:
     series = [
-        {"series": series, "values": value if isinstance(value, str) else f"{value}x70"}
+        {"series": series, "values": value if isinstance(value, str) else f"{value}x{case.minutes}"}
         for series, value in (HEALTHY | case.series).items()
     ]
     fired = [alert.partition("@") for alert in case.fires.split()]
@@ -312,16 +318,14 @@ def promtool(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return program(tmp_path_factory.mktemp("prometheus"), "promtool prometheus", "promtool")
 
 
-@pytest.fixture(scope="module")
-def failures(promtool: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    """Run all cases in a single promtool call, and return its output for each failing case."""
+def run(promtool: Path, file: Path, cases: dict[str, Case], interval: str) -> dict[str, str]:
+    """Run the cases in a single promtool call, and return its output for each failing case."""
     tests = {
         "rule_files": [str(RULES / "sddc_pve.rules.yml"), str(RULES / "sddc_pve_ceph.rules.yml")],
-        "evaluation_interval": "1m",
+        "evaluation_interval": interval,
         "group_eval_order": ["sddc_pve", "sddc_pve_ceph", "sddc_pve_ceph_forecasts"],
-        "tests": [as_test(name, case) for name, case in CASES.items()],
+        "tests": [as_test(name, case) for name, case in cases.items()],
     }
-    file = tmp_path_factory.mktemp("alerts") / "test.yml"
     file.write_text(json.dumps(tests))
     process = subprocess.run([promtool, "test", "rules", file], check=False, capture_output=True, text=True)
     output = process.stdout + process.stderr
@@ -329,6 +333,15 @@ def failures(promtool: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[s
     assert bool(mismatches) == bool(process.returncode), output
     assert "err:" not in output, output
     return mismatches
+
+
+@pytest.fixture(scope="module")
+def failures(promtool: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
+    """Run all cases. To save time, those that take a day are evaluated less often."""
+    file = tmp_path_factory.mktemp("alerts") / "test.yml"
+    long = {name: case for name, case in CASES.items() if case.minutes == FORECAST}
+    short = {name: case for name, case in CASES.items() if name not in long}
+    return run(promtool, file, short, "1m") | run(promtool, file, long, "20m")
 
 
 @pytest.mark.parametrize("name", CASES)

@@ -485,15 +485,15 @@ groups:
           summary: "{{ $labels.device }} has MTU {{ $value }} on {{ $labels.node }} but a different MTU on other nodes"
           description: Set the same MTU on all nodes. If the difference is intended, add CephNodeInconsistentMTU to pve_ignore_checks.
 
-  # Forecasts five days ahead from the last two days. These rules read many samples, so they are evaluated less often. They fire after a
-  # delay, because a single upload is not a trend.
+  # Forecasts five days ahead from the last two days. These rules read many samples, so they are evaluated less often. They need a day of
+  # samples, because a forecast from less would take a single upload for a trend.
   - name: sddc_pve_ceph_forecasts
     interval: 1m
     rules:
       - alert: CephNodeDiskspaceWarning
         expr: >-
           min by (cluster, node, mountpoint) (predict_linear(node_filesystem_free_bytes{job="sddc_pve", device=~"/.+"}[2d], 5 * 86400)
-          and node_filesystem_free_bytes) < 0
+          and node_filesystem_free_bytes and last_over_time(node_filesystem_free_bytes{job="sddc_pve", device=~"/.+"}[1d] offset 1d)) < 0
           unless on (cluster, node, mountpoint) label_replace(ALERTS{alertname="PveRootFull"}, "mountpoint", "/", "", "")
         for: 30m
         labels: {severity: warning}
@@ -505,7 +505,8 @@ groups:
         # Despite its name, the metric is a ratio: 1 means that the pool is full.
         expr: >-
           sddc_pve:ceph_pool and on (pool_id) (predict_linear(ceph_pool_percent_used[2d], 5 * 86400) >= 0.95
-          and last_over_time(ceph_pool_percent_used[2m])) unless on () sddc_pve:ceph_named{name=~"(OSD|POOL)_.*FULL"}
+          and last_over_time(ceph_pool_percent_used[2m]) and last_over_time(ceph_pool_percent_used[1d] offset 1d))
+          unless on () sddc_pve:ceph_named{name=~"(OSD|POOL)_.*FULL"}
         for: 30m
         labels: {severity: warning, check: ceph-space}
         annotations:
