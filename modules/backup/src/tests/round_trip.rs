@@ -12,7 +12,8 @@ use super::*;
 fn is_documented_as_excluded(path: &str) -> bool {
     let is_status = ["ha/manager_status", "ha/crm_commands"].contains(&path)
         || path.starts_with("nodes/") && path.ends_with("/lrm_status") && path.matches('/').count() == 2;
-    is_status || ["sdn/.lock", ".version"].contains(&path) || path.starts_with("priv/lock/")
+    let is_temporary = path.ends_with(".env.sddc.x7Qa2B");
+    is_status || is_temporary || ["sdn/.lock", ".version"].contains(&path) || path.starts_with("priv/lock/")
 }
 
 fn trees() -> impl Strategy<Value = BTreeMap<String, Vec<u8>>> {
@@ -27,7 +28,7 @@ fn trees() -> impl Strategy<Value = BTreeMap<String, Vec<u8>>> {
         "ext/lock/",
         "nodes/pve2/old/",
     ];
-    let names = "(\\.running-config|\\.lock|\\.version|\\.env|lrm_status|manager_status|crm_commands|\\.?f[a-z ä.]{1,6}(\\.tmp\\.7)?)";
+    let names = "(\\.running-config|\\.lock|\\.version|\\.env|\\.?env\\.sddc\\.x7Qa2B|lrm_status|manager_status|crm_commands|\\.?f[a-z ä.]{1,6}(\\.tmp\\.7)?)";
     let path = (prop::sample::select(directories.to_vec()), names)
         .prop_map(|(directory, name)| format!("{directory}{name}"));
     prop::collection::btree_map(path, prop::collection::vec(any::<u8>(), 0..40), 1..25)
