@@ -108,11 +108,9 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
                 }
                 None => Some(create_daemon(run, kind)?),
             };
-            let description = format!(
-                "the {} on {own_name} to start ({})",
-                service.display_name(),
-                output.unwrap_or_default()
-            );
+            let hint = output.filter(|output| !output.is_empty());
+            let hint = hint.unwrap_or_else(|| format!("see journalctl -u 'ceph-{kind}@*'"));
+            let description = format!("the {} on {own_name} to start ({hint})", service.display_name());
             wait_for_status(run, &description, |status| has_daemon(status, *service, own_name))?;
             Ok(String::new())
         }

@@ -172,6 +172,16 @@ fn failed_pool_creation_is_reported_despite_exit_status_zero() {
 }
 
 #[test]
+fn manager_that_does_not_start_is_reported_with_its_log() {
+    let (fake, ceph) = node();
+    call(&fake, full_setup());
+    ceph.lock().unwrap().mgr.clear();
+    let failed = call(&fake, full_setup());
+    let msg = failed["msg"].as_str().unwrap();
+    assert!(msg.contains("the manager on pve1 to start (see journalctl -u 'ceph-mgr@*')"), "{msg}");
+}
+
+#[test]
 fn disk_with_data_is_refused_and_left_unchanged() {
     let (fake, _) = node();
     std::fs::write(fake.path("/dev/sdb"), [vec![0; 5000], b"precious".to_vec(), vec![0; 1 << 20]].concat())
