@@ -19,6 +19,11 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     run: volumes,
 }];
 
+/// On an emulated CPU, a manager needs over three minutes to load its modules while ceph.yml polls for it, which is
+/// longer than ceph.yml waits. This command removes the optional modules and gives the manager a larger share of the CPU.
+const SPEED_UP_MANAGER: &str = "cd /usr/share/ceph/mgr && rm -r alerts nfs prometheus restful snap_schedule stats zabbix && \
+    systemctl set-property 'system-ceph\\x2dmgr.slice' CPUWeight=300";
+
 /// Returns one line for each OSD volume: its disk, its type, and whether it is encrypted.
 fn osd_volumes(machine: &Machine) -> Result<Vec<String>> {
     let listing: Value = serde_json::from_str(&machine.sh("ceph-volume lvm list --format json")?)?;
@@ -44,6 +49,7 @@ fn volumes(ctx: &ScenarioContext<'_>) -> Result<()> {
     play("site.yml", "form", &json!({}))?;
     // When the third OSD appears, Ceph creates the pool `.mgr`, whose three replicas must fit on this single node.
     machine.sh("sed -i 's/^CEPH_ARGS=\"/&--osd-crush-chooseleaf-type=0 /' /etc/default/ceph")?;
+    machine.sh(SPEED_UP_MANAGER)?;
     let shared = json!({ "device": disk(node, 1), "encrypted": true, "osds": 2 });
     let with_database =
         json!({ "device": disk(node, 2), "encrypted": true, "db_device": disk(node, 3), "db_size": 1 });
