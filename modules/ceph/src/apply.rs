@@ -93,23 +93,22 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
         }
         Step::Service(service) => {
             let kind = service.short_name();
-            let output = match ceph::daemon_id(&ceph::local_daemons(run.node)?, kind, own_name) {
+            let daemons = ceph::local_daemons(run.node)?;
+            let existing_id = ceph::daemon_id(&daemons, kind, own_name);
+            // The ID of a metadata server cannot start with a digit (PVE/API2/Ceph/MDS.pm, `createmds`).
+            let needs_prefix =
+                *service == Service::Mds && own_name.starts_with(|first: char| first.is_ascii_digit());
+            let new_id = if needs_prefix { format!("mds-{own_name}") } else { own_name.to_owned() };
+            let unit = format!("ceph-{kind}@{}.service", existing_id.unwrap_or(&new_id));
+            let output = match existing_id {
                 // The daemon was created by an interrupted run, or has been stopped since.
-                Some(id) => {
-                    let unit = format!("ceph-{kind}@{id}.service");
-                    let output = services::systemctl(run.node, &["enable", "--now", &unit], START_TIMEOUT);
-                    output.err().map(|error| error.to_string())
-                }
-                // The ID of a metadata server cannot start with a digit (PVE/API2/Ceph/MDS.pm, `createmds`).
-                None if *service == Service::Mds
-                    && own_name.starts_with(|first: char| first.is_ascii_digit()) =>
-                {
-                    Some(last_lines(&pveceph(run, &[kind, "create", "--name", &format!("mds-{own_name}")])?))
-                }
-                None => Some(create_daemon(run, kind)?),
+                Some(_) => services::systemctl(run.node, &["enable", "--now", &unit], START_TIMEOUT)
+                    .err()
+                    .map_or_else(String::new, |error| error.to_string()),
+                None if needs_prefix => last_lines(&pveceph(run, &[kind, "create", "--name", &new_id])?),
+                None => create_daemon(run, kind)?,
             };
-            let hint = output.filter(|output| !output.is_empty());
-            let hint = hint.unwrap_or_else(|| format!("see journalctl -u 'ceph-{kind}@*'"));
+            let hint = if output.is_empty() { format!("see journalctl -u {unit}") } else { output };
             let description = format!("the {} on {own_name} to start ({hint})", service.display_name());
             wait_for_status(run, &description, |status| has_daemon(status, *service, own_name))?;
             Ok(String::new())

@@ -176,9 +176,10 @@ fn manager_that_does_not_start_is_reported_with_its_log() {
     let (fake, ceph) = node();
     call(&fake, full_setup());
     ceph.lock().unwrap().mgr.clear();
+    std::fs::remove_dir_all(fake.path("/var/lib/ceph/mgr/ceph-pve1")).unwrap();
     let failed = call(&fake, full_setup());
     let msg = failed["msg"].as_str().unwrap();
-    assert!(msg.contains("the manager on pve1 to start (see journalctl -u 'ceph-mgr@*')"), "{msg}");
+    assert!(msg.contains("the manager on pve1 to start (see journalctl -u ceph-mgr@pve1.service)"), "{msg}");
 }
 
 #[test]
