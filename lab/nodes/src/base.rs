@@ -34,6 +34,9 @@ const ARGUMENTS: &[&str] = &[
     "--dpkgopt=path-exclude=/usr/share/man/*",
     "--dpkgopt=path-exclude=/usr/share/doc/*",
     "--dpkgopt=path-exclude=/usr/share/locale/*",
+    // mmdebstrap copies the name of the lab host. Podman, unlike Docker, leaves that file under its own mount, and a
+    // node would take the name from it.
+    r#"--customize-hook=rm -f "$1/etc/hostname""#,
 ];
 
 /// Script that runs mmdebstrap in a Debian container, using that container's apt mirror. It writes the archive to
