@@ -239,6 +239,7 @@ FORMER = {
 # Conditions that are harmless, or that are only a consequence of another problem.
 QUIET = {
     "healthy": Case(pool(pg_total=32, pg_active=32, pg_clean=32, pool_percent_used=0.5) | root(5000), "", 33),
+    "a day without growth": Case(pool(pool_percent_used=0.5) | root(5000), "", FORECAST),
     "an upload to a new node": Case(root("5000x9 4800x60"), "", 60),
     "a first guest in a new pool": Case(pool(pool_percent_used="0x9 0.02x60"), "", 60),
     "a standby that Ceph lists": Case({STANDBY: 0, 'ceph_mgr_status{ceph_daemon="mgr.pve2"}': 0}, ""),
