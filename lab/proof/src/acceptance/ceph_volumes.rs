@@ -19,10 +19,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     run: volumes,
 }];
 
-/// On an emulated CPU, a manager needs over three minutes to load its modules while ceph.yml polls for it, which is
-/// longer than ceph.yml waits. This command removes the optional modules and gives the manager a larger share of the CPU.
-const SPEED_UP_MANAGER: &str = "cd /usr/share/ceph/mgr && rm -r alerts nfs prometheus restful snap_schedule stats zabbix && \
-    systemctl set-property 'system-ceph\\x2dmgr.slice' CPUWeight=300";
+/// Removes the manager's optional modules, which take minutes to load on an emulated CPU.
+const SPEED_UP_MANAGER: &str =
+    "cd /usr/share/ceph/mgr && rm -r alerts nfs prometheus restful snap_schedule stats zabbix";
 
 /// Returns one line for each OSD volume: its disk, its type, and whether it is encrypted.
 fn osd_volumes(machine: &Machine) -> Result<Vec<String>> {

@@ -22,6 +22,9 @@ use xtask::tool;
 
 /// The size of each disk image, enough for a 1 GiB system and its logs. The files are sparse.
 const DISK_SIZE: u64 = 8 << 30;
+/// Advances the clock of a busy VM by 2 ns per instruction instead of in real time. Ceph's daemons saturate an emulated
+/// CPU, and timeouts in the VM would otherwise expire depending on the speed and load of the host.
+const INSTRUCTION_CLOCK: [&str; 2] = ["-icount", "shift=1"];
 /// A unit that runs before the node's own boot unit and assigns the addresses that Docker would give a container.
 const NIC_UNIT: &str = "\
 [Unit]
@@ -51,7 +54,11 @@ impl Machine {
         make_system(project, kind, &access, node, &dir)?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         log_progress(&format!("starting {node} as a virtual machine"));
-        let process = command(&dir, node, disks, port)?.spawn().context("cannot start qemu-system-x86_64")?;
+        let mut qemu = command(&dir, node, disks, port)?;
+        if matches!(kind, Kind::VirtualMachine) {
+            qemu.args(INSTRUCTION_CLOCK);
+        }
+        let process = qemu.spawn().context("cannot start qemu-system-x86_64")?;
         let machine = Machine { dir, process, port, key: access.key() };
         ready::until("the virtual machine has booted", || {
             let output = machine.ssh("systemctl is-system-running --wait").output()?;
