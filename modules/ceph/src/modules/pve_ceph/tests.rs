@@ -183,6 +183,20 @@ fn manager_that_does_not_start_is_reported_with_its_log() {
 }
 
 #[test]
+fn metadata_server_gets_a_prefix_if_the_node_name_starts_with_a_digit() {
+    let conf = golden::file_in("05-single-node/files/corosync-conf-pve").replace("pve1", "1pve");
+    let fake = Fake::member("1pve", "10.88.0.11", &conf);
+    let mut ceph = FakeCeph::default();
+    fake.on(move |machine, cmd| ceph.run(machine, &cmd.line()).map(Ok));
+    fake.write("/etc/pve/ceph.conf", "[global]\n\tfsid = 1\n\tmon_host = 10.88.0.12\n");
+    let failed = call(&fake, json!({"cluster_name": "oracle", "repository": "auto", "services": ["mds"]}));
+    // The fake starts no metadata server, so the message shows which unit was expected.
+    let msg = failed["msg"].as_str().unwrap();
+    assert!(msg.contains("(see journalctl -u ceph-mds@mds-1pve.service)"), "{msg}");
+    assert!(fake.calls().iter().any(|call| call == "pveceph mds create --name mds-1pve"));
+}
+
+#[test]
 fn disk_with_data_is_refused_and_left_unchanged() {
     let (fake, _) = node();
     std::fs::write(fake.path("/dev/sdb"), [vec![0; 5000], b"precious".to_vec(), vec![0; 1 << 20]].concat())
