@@ -49,9 +49,9 @@ pub fn change(ctx: &ScenarioContext<'_>) -> Result<()> {
     let ring_ids = cluster.ring_ids()?;
     let [first_prefix, second_prefix] = LINKS.map(|link| prefix(&cluster.nodes[0].address(link)));
     let (link0, link1) = (format!("pve_link0={first_prefix}"), format!("pve_link1={second_prefix}"));
-    // site.yml takes a link that the inventory omits from the cluster, so only an additional link is a difference.
-    let with_link2 = [("pve_link1=", "pve_link2=")];
-    let site_preview = cluster.play("site.yml", "noted", &with_link2)?.args(["--check"]).succeed()?;
+    // site.yml takes a link that the inventory omits from the cluster, so that would not be a difference.
+    let with_priority = [(" pve_link1=", ",priority=20 pve_link1=")];
+    let site_preview = cluster.play("site.yml", "noted", &with_priority)?.args(["--check"]).succeed()?;
     ensure!(site_preview.output.contains("sddc.pve.links"), "site.yml does not refer to the links playbook");
     let without_link1 = [(link1.as_str(), "unused=")];
     let before = ctx.baseline(&cluster.nodes)?;
