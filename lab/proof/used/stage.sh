@@ -25,6 +25,7 @@ WantedBy=multi-user.target
 END
         systemctl enable --quiet --now ifup
     fi
+    cp -aT /etc/apt /root/original-apt
     local interfaces=/etc/network/interfaces
     # SNAT uses the address of the default route.
     grep -q gateway $interfaces || sed -i "\|address $address/|a\\\\tgateway ${address%.*}.1" $interfaces

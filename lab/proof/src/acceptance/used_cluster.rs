@@ -194,6 +194,8 @@ impl<'a> Test<'a> {
             }
             "token" => json!({"pve_token": "issue", "pve_token_node": third}),
             "qdevice" => {
+                // The playbook installs packages, and the step for `update` has replaced the repositories.
+                self.cluster.on_all("cp -a /root/original-apt/sources.list* /etc/apt")?;
                 self.cluster.members[2].is_qnetd_host = true;
                 json!({})
             }
