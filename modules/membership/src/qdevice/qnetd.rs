@@ -31,6 +31,11 @@ pub struct SetupResult {
     pub actions: Vec<String>,
 }
 
+/// Describes the setup of a host that does not have the package yet.
+pub fn would_install() -> String {
+    format!("{UNIT} would be installed and started on the QNetd host, with a new CA in {DB}")
+}
+
 /// Sets up and starts QNetd, and signs the certificate requests of a cluster's members.
 pub fn serve(
     node: &Node,

@@ -73,10 +73,14 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         let refusal_ids: Vec<String> =
             run.refusals.iter().chain(error.downcast_ref()).map(|refusal| refusal.id.clone()).collect();
         if check_mode && args.will_install && refusal_ids == ["not-installed"] {
-            return Ok(build_outcome(
-                "",
-                &[format!("the package would be installed and {}", would_set_up())],
-            ));
+            let action = match run.state {
+                State::Serving => qnetd::would_install(),
+                _ => format!(
+                    "{UNIT} would be installed, /etc/pve/corosync.conf would change, {}",
+                    would_set_up()
+                ),
+            };
+            return Ok(build_outcome("", &[action]));
         }
         let output =
             Output { faults: Some(run.refusal_messages()), refusals: Some(refusal_ids), ..Output::default() };

@@ -419,6 +419,17 @@ fn every_member_must_be_included_in_the_run() {
 }
 
 #[test]
+fn will_install_describes_the_setup_of_the_qnetd_host() {
+    let fake = member();
+    fake.machine().units.remove("corosync-qnetd.service");
+    let mut call = invocation(&MODULE, with_cluster(json!({"state": "serving", "will_install": true})));
+    call.check_mode = true;
+    let preview = fields(run_module(run, &fake.node(), &call));
+    let message = preview["msg"].as_str().unwrap();
+    assert!(message.starts_with("corosync-qnetd would be installed and started"), "{message}");
+}
+
+#[test]
 fn will_install_reports_a_missing_package_as_a_change_and_ignores_nothing_else() {
     let fake = member();
     fake.machine().units.remove("corosync-qdevice.service");
@@ -428,7 +439,10 @@ fn will_install_reports_a_missing_package_as_a_change_and_ignores_nothing_else()
         call.check_mode = check_mode;
         fields(run_module(run, &fake.node(), &call))
     };
-    assert_eq!(call_with(HOST, true, true)["changed"], true);
+    let preview = call_with(HOST, true, true);
+    assert_eq!(preview["changed"], true);
+    let message = preview["msg"].as_str().unwrap();
+    assert!(message.starts_with("corosync-qdevice would be installed, /etc/pve/corosync.conf"), "{message}");
     for refused in
         [call_with(HOST, false, true), call_with(HOST, true, false), call_with("10.88.0.11", true, true)]
     {
