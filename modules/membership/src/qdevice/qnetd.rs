@@ -33,7 +33,7 @@ pub struct SetupResult {
 
 /// Describes the setup of a host that does not have the package yet.
 pub fn would_install() -> String {
-    format!("{UNIT} would be installed and started on the QNetd host, with a new CA in {DB}")
+    format!("{UNIT} would be installed, with a new CA")
 }
 
 /// Sets up and starts QNetd, and signs the certificate requests of a cluster's members.

@@ -31,6 +31,8 @@ struct Run<'a> {
     /// The members on which the device is set up in this run.
     members: Option<Vec<String>>,
     check_mode: bool,
+    /// Whether this is the preview of a run that installs the missing packages first.
+    will_install: bool,
     deadline: Deadline,
     audit: AuditPolicy,
     warnings: Vec<String>,
@@ -52,6 +54,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         requests: args.requests.unwrap_or_default(),
         members: args.members,
         check_mode,
+        will_install: check_mode && args.will_install,
         deadline: Deadline::after(node, Duration::from_secs(args.timeout)),
         audit: args.audit,
         warnings: Vec::new(),
@@ -69,22 +72,12 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             State::Present => run.set_up().and_then(|outcome| run.end_pause(outcome)),
         }
     });
-    let result = result.or_else(|error| {
+    let result = result.map_err(|error| {
         let refusal_ids: Vec<String> =
             run.refusals.iter().chain(error.downcast_ref()).map(|refusal| refusal.id.clone()).collect();
-        if check_mode && args.will_install && refusal_ids == ["not-installed"] {
-            let action = match run.state {
-                State::Serving => qnetd::would_install(),
-                _ => format!(
-                    "{UNIT} would be installed, /etc/pve/corosync.conf would change, {}",
-                    would_set_up()
-                ),
-            };
-            return Ok(build_outcome("", &[action]));
-        }
         let output =
             Output { faults: Some(run.refusal_messages()), refusals: Some(refusal_ids), ..Output::default() };
-        Err(Failure::from(error).returning(output))
+        Failure::from(error).returning(output)
     });
     steps.warnings = run.warnings;
     steps.finish(node, result)
@@ -95,7 +88,12 @@ impl Run<'_> {
         let (node, deadline) = (self.node, self.deadline);
         let (cluster, requests) = (self.request.cluster_name.clone(), std::mem::take(&mut self.requests));
         let serve = |check_mode: bool| qnetd::serve(node, &cluster, &requests, check_mode, deadline);
-        let mut setup = serve(true)?;
+        let mut setup = match serve(true) {
+            Err(error) if error.downcast_ref().is_some_and(|refusal| self.is_solved_by_install(refusal)) => {
+                return Ok(build_outcome("", &[qnetd::would_install()]));
+            }
+            preview => preview?,
+        };
         if !self.check_mode {
             let has_changes = !setup.actions.is_empty();
             setup = if has_changes { self.audited(|| serve(false))? } else { serve(false)? };
@@ -137,6 +135,7 @@ impl Run<'_> {
             return Ok(build_outcome("the quorum device is set up, and this member receives its vote", &[]));
         }
         let mut refusals = qdevice::setup_refusals(node, &facts, &request)?;
+        refusals.retain(|refusal| !self.is_solved_by_install(refusal));
         if !facts.conf.has_qdevice() {
             refusals.extend(conf_guard::query(node, &[])?);
         }
@@ -151,7 +150,7 @@ impl Run<'_> {
             }
             (true, true) => return Ok(build_outcome("", &["a certificate would be requested".to_owned()])),
             (false, true) => {
-                return Ok(build_outcome("", &[would_set_up()]).diff(diff));
+                return Ok(build_outcome("", &[would_set_up(&facts)]).diff(diff));
             }
             (_, false) => {}
         }
@@ -242,6 +241,10 @@ impl Run<'_> {
         anyhow::bail!("{}", self.refusal_messages().join("; "))
     }
 
+    fn is_solved_by_install(&self, refusal: &Finding) -> bool {
+        self.will_install && refusal.id == "not-installed"
+    }
+
     /// Runs `work`, which changes this host, and records it in the audit log.
     fn audited<T>(&mut self, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
         self.audit.ensure_writable(self.node)?;
@@ -270,8 +273,9 @@ fn build_outcome(unchanged_msg: &str, actions: &[String]) -> Outcome<Output> {
         .returning(Output { done: Some(actions.to_vec()), ..Output::default() })
 }
 
-fn would_set_up() -> String {
-    format!("the device would be set up, with certificates in {CONFIG_DIR}, and {UNIT} would be enabled")
+fn would_set_up(facts: &Facts) -> String {
+    let action = if facts.daemon.is_installed() { "enabled" } else { "installed and enabled" };
+    format!("the device would be set up, with certificates in {CONFIG_DIR}, and {UNIT} would be {action}")
 }
 
 fn diff(facts: &Facts, request: &Request) -> Diff {

@@ -425,8 +425,7 @@ fn will_install_describes_the_setup_of_the_qnetd_host() {
     let mut call = invocation(&MODULE, with_cluster(json!({"state": "serving", "will_install": true})));
     call.check_mode = true;
     let preview = fields(run_module(run, &fake.node(), &call));
-    let message = preview["msg"].as_str().unwrap();
-    assert!(message.starts_with("corosync-qnetd would be installed and started"), "{message}");
+    assert_eq!(preview["msg"], "corosync-qnetd would be installed, with a new CA");
 }
 
 #[test]
@@ -436,13 +435,14 @@ fn will_install_reports_a_missing_package_as_a_change_and_ignores_nothing_else()
     let call_with = |host: &str, will_install: bool, check_mode: bool| {
         let args = with_cluster(json!({"host": host, "will_install": will_install}));
         let mut call = invocation(&MODULE, args);
-        call.check_mode = check_mode;
+        (call.check_mode, call.diff_mode) = (check_mode, true);
         fields(run_module(run, &fake.node(), &call))
     };
     let preview = call_with(HOST, true, true);
     assert_eq!(preview["changed"], true);
     let message = preview["msg"].as_str().unwrap();
-    assert!(message.starts_with("corosync-qdevice would be installed, /etc/pve/corosync.conf"), "{message}");
+    assert!(message.ends_with("corosync-qdevice would be installed and enabled"), "{message}");
+    assert!(preview["diff"].to_string().contains(&format!("host: {HOST}")), "{preview:?}");
     for refused in
         [call_with(HOST, false, true), call_with(HOST, true, false), call_with("10.88.0.11", true, true)]
     {
