@@ -435,18 +435,18 @@ fn will_install_reports_a_missing_package_as_a_change_and_ignores_nothing_else()
     let call_with = |host: &str, will_install: bool, check_mode: bool| {
         let args = with_cluster(json!({"host": host, "will_install": will_install}));
         let mut call = invocation(&MODULE, args);
-        (call.check_mode, call.diff_mode) = (check_mode, true);
-        fields(run_module(run, &fake.node(), &call))
+        call.check_mode = check_mode;
+        run_module(run, &fake.node(), &call)
     };
-    let preview = call_with(HOST, true, true);
-    assert_eq!(preview["changed"], true);
-    let message = preview["msg"].as_str().unwrap();
-    assert!(message.ends_with("corosync-qdevice would be installed and enabled"), "{message}");
-    assert!(preview["diff"].to_string().contains(&format!("host: {HOST}")), "{preview:?}");
+    let preview = call_with(HOST, true, true).unwrap();
+    assert!(preview.changed);
+    assert!(preview.msg.ends_with("corosync-qdevice would be installed and enabled"), "{}", preview.msg);
+    let after = preview.diff[0].after.as_ref().unwrap().as_str().unwrap();
+    assert!(after.contains("host: 10.88.0.30"), "{after}");
     for refused in
         [call_with(HOST, false, true), call_with(HOST, true, false), call_with("10.88.0.11", true, true)]
     {
-        assert_eq!(refused["failed"], true, "{refused:?}");
+        assert!(refused.is_err());
     }
 }
 
