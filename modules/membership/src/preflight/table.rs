@@ -37,7 +37,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "files-current",
-        "The files listed in O(files) have the expected content.",
+        "The files that the caller requires have the expected content.",
         "Run `site`, which writes them.",
         system::files_current,
     ),
