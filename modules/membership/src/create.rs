@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tools::{lrm, names, services, sshd};
 
 use crate::credential::authorized_keys;
-use crate::leave::separation::separate;
+use crate::leave::separation::{separate, start_pmxcfs};
 use crate::{head_start, side_effects};
 
 /// Maximum length of a cluster name in Proxmox VE.
@@ -179,7 +179,8 @@ impl Operation for Request {
     /// Separates the node from the cluster that this operation created.
     fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         let id = run.mark_value("snapshot").unwrap_or_default().to_owned();
-        let Some(snapshot) = Snapshot::open(run.node, &id)? else { return Ok(true) };
+        // A creation also discards its snapshot when it succeeds, and may be interrupted before it records that.
+        let Some(snapshot) = Snapshot::open(run.node, &id)? else { return Ok(!run.node.exists(LOCAL_CONF)) };
         // If the operation was interrupted long ago, other nodes may have joined the cluster since.
         let has_other_nodes = [SHARED_CONF, LOCAL_CONF].iter().any(|path| {
             // A partially written file cannot be parsed, and is treated as having no other nodes.
@@ -193,7 +194,9 @@ impl Operation for Request {
         let has_started = run.mark_value("began").is_some();
         let is_created =
             run.node.exists(SHARED_CONF) || run.node.exists(LOCAL_CONF) || run.node.exists(AUTHKEY);
-        if has_started && is_created {
+        // An interrupted separation leaves pmxcfs stopped, possibly with corosync.conf still in its database.
+        let is_mounted = run.node.exists(host::pmxcfs::MEMBERS);
+        if has_started && (is_created || !is_mounted) {
             let remove_known_hosts = run.mark_value("had_known_hosts") == Some("no");
             run.step("separate this node again", |run| {
                 separate(run, |node| {
@@ -206,6 +209,9 @@ impl Operation for Request {
                 })?;
                 Ok(((), "as described in pvecm(1)".to_owned()))
             })?;
+        } else if !is_mounted {
+            // Once /root/.ssh has been restored, root's keys are only in pmxcfs.
+            run.step("start pve-cluster", |run| Ok((start_pmxcfs(run)?, String::new())))?;
         }
         run.step("restore files", |run| {
             let had_drop_in = run.node.exists(sshd::DROP_IN);

@@ -198,13 +198,7 @@ impl<'a> Run<'a> {
                 }
                 self.fail::<T>(&error, remote_rollback)?;
             }
-            Err(error) => {
-                if let Some(obstacle) = T::obstacle_to_rollback(&self) {
-                    self.mark(journal::SUSPENDED_MARK, &format!("{error:#}; {obstacle}"))?;
-                    return Err(error);
-                }
-                self.fail::<T>(&error, remote_rollback)?;
-            }
+            Err(error) => self.fail_or_suspend::<T>(error, remote_rollback)?,
         }
         self.close(entry, origin, started)
     }
@@ -239,10 +233,23 @@ impl<'a> Run<'a> {
             }
             Err(error) => {
                 let text = "its process was killed, and the operation could not be finished afterwards";
-                self.fail::<T>(&error.context(text), None)?;
+                self.fail_or_suspend::<T>(error.context(text), None)?;
             }
         }
         self.close(entry, origin, started)
+    }
+
+    /// Like [`Self::fail`], but leaves the operation interrupted if it must not be rolled back now.
+    fn fail_or_suspend<T: Operation>(
+        &mut self,
+        error: anyhow::Error,
+        remote_rollback: Option<RemoteRollback>,
+    ) -> anyhow::Result<()> {
+        if let Some(obstacle) = T::obstacle_to_rollback(self) {
+            self.mark(journal::SUSPENDED_MARK, &format!("{error:#}; {obstacle}"))?;
+            return Err(error);
+        }
+        self.fail::<T>(&error, remote_rollback)
     }
 
     /// Rolls back a failed operation. An error means that a rollback is not possible at the moment, and the journal

@@ -7,15 +7,18 @@ use std::time::Duration;
 
 use anyhow::Context;
 use formats::corosync_conf::{AUTHKEY, LOCAL_CONF, SHARED_CONF};
-use host::Progress;
+use host::pmxcfs::MEMBERS;
 use operation::Run;
 use operation::snapshot::{self, Snapshot};
 use tools::{names, services, sshd};
 
 use super::{ACCESS_FILES, COROSYNC_FILES, DATABASE, PVE_KEYS, SYSTEM_FILES, api, backup, finish, ssh};
 use crate::guests::staging;
+use crate::leave::separation::start_pmxcfs;
 
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The mark of a rollback after which pmxcfs has run with the node's own database again.
+const STANDALONE_MARK: &str = "standalone";
 
 /// Rolls back the join of this operation. Returns `true` if the node is back in its original state.
 pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
@@ -31,7 +34,8 @@ pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
         return Ok(false);
     }
     let Some(snapshot) = Snapshot::open(run.node, &id)? else {
-        return staging::discard(run.node).map(|()| true);
+        // A join also discards its snapshot when it succeeds, and may be interrupted before it records that.
+        return staging::discard(run.node).map(|()| !run.node.exists(LOCAL_CONF));
     };
     // If the node has guests other than those that it exported, the join was interrupted long ago and the node has been
     // in use since. This only applies to a standalone node: the cluster's files may list guests from a former node with
@@ -67,13 +71,19 @@ pub fn roll_back(run: &mut Run<'_>) -> anyhow::Result<bool> {
     let has_corosync_files = [AUTHKEY, LOCAL_CONF].iter().any(|path| run.node.exists(path));
     let is_pmxcfs_touched =
         run.mark_value("pmxcfs").is_some() || (run.mark_value("pvecm").is_some() && has_corosync_files);
-    if is_pmxcfs_touched && !has_own_database {
+    // An interrupted rollback may have restored root's access already, so pmxcfs must not be stopped a second time.
+    if is_pmxcfs_touched && !has_own_database && run.mark_value(STANDALONE_MARK).is_none() {
         // The mark is needed because an interrupted rollback may have stopped pve-cluster and already removed the files
         // that are checked above.
         run.mark("pmxcfs", "restored")?;
         staging::record_reboot(run)?;
         restore_pmxcfs(run, &snapshot)?;
+        run.mark(STANDALONE_MARK, "yes")?;
     } else {
+        // pmxcfs may be down for another reason, such as a boot with a full disk.
+        if !run.node.exists(MEMBERS) {
+            start_pve_cluster(run)?;
+        }
         snapshot.restore(&[PVE_KEYS])?;
         snapshot.restore(&SYSTEM_FILES)?;
     }
@@ -123,17 +133,9 @@ fn restore_pmxcfs(run: &mut Run<'_>, snapshot: &Snapshot<'_>) -> anyhow::Result<
         snapshot.restore(&SYSTEM_FILES)?;
         Ok(((), "restored from the snapshot".to_owned()))
     })?;
-    run.step("start pve-cluster", |run| {
-        services::systemctl(run.node, &["start", "pve-cluster"], SERVICE_TIMEOUT)?;
-        // This only clears the "failed" state. If corosync never failed, there is nothing to reset.
-        let _ = services::systemctl(run.node, &["reset-failed", "corosync"], SERVICE_TIMEOUT);
-        run.deadline.wait(run.node, "pmxcfs to be mounted again", Duration::from_millis(100), || {
-            Ok(match run.node.read("/etc/pve/.members")? {
-                Some(_) => Progress::Done(()),
-                None => Progress::Pending("/etc/pve is empty".to_owned()),
-            })
-        })?;
-        Ok(((), String::new()))
-    })?;
-    Ok(())
+    start_pve_cluster(run)
+}
+
+fn start_pve_cluster(run: &mut Run<'_>) -> anyhow::Result<()> {
+    run.step("start pve-cluster", |run| Ok((start_pmxcfs(run)?, String::new())))
 }

@@ -41,22 +41,9 @@ pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result
         .and_then(|()| cleanup(node));
     // Restart the service even if the removal failed. The local pmxcfs exits with the operation, which would leave
     // /etc/pve unmounted.
-    let restart_result = stop_local_pmxcfs(run).and_then(|()| {
-        // The unit has been started and stopped more often in the last few seconds than systemd allows
-        // (systemd.unit(5), StartLimitBurst).
-        let _ = services::systemctl(node, &["reset-failed", "pve-cluster"], SERVICE_TIMEOUT);
-        services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIMEOUT)
-    });
+    let restart_result = stop_local_pmxcfs(run).and_then(|()| start_pmxcfs(run));
     removal_result?;
     restart_result?;
-    // This only clears the "failed" state. If corosync never failed, there is nothing to reset.
-    let _ = services::systemctl(node, &["reset-failed", "corosync"], SERVICE_TIMEOUT);
-    run.deadline.wait(node, "pmxcfs to be mounted again", POLL_INTERVAL, || {
-        Ok(match node.read(MEMBERS_FILE)? {
-            Some(_) => Progress::Done(()),
-            None => Progress::Pending("/etc/pve is empty".to_owned()),
-        })
-    })?;
     let reappeared: Vec<&str> =
         [SHARED_CONF, LOCAL_CONF].into_iter().filter(|path| node.exists(path)).collect();
     ensure!(
@@ -66,6 +53,23 @@ pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result
         reappeared.join(", ")
     );
     Ok(())
+}
+
+/// Starts pve-cluster on a node that is in no cluster, and waits until /etc/pve is mounted.
+pub(crate) fn start_pmxcfs(run: &Run<'_>) -> anyhow::Result<()> {
+    let node = run.node;
+    // The unit may have been started more often in the last few seconds than systemd allows (systemd.unit(5),
+    // StartLimitBurst).
+    let _ = services::systemctl(node, &["reset-failed", "pve-cluster"], SERVICE_TIMEOUT);
+    services::systemctl(node, &["start", "pve-cluster"], SERVICE_TIMEOUT)?;
+    // This only clears the "failed" state. If corosync never failed, there is nothing to reset.
+    let _ = services::systemctl(node, &["reset-failed", "corosync"], SERVICE_TIMEOUT);
+    run.deadline.wait(node, "pmxcfs to be mounted again", POLL_INTERVAL, || {
+        Ok(match node.read(MEMBERS_FILE)? {
+            Some(_) => Progress::Done(()),
+            None => Progress::Pending("/etc/pve is empty".to_owned()),
+        })
+    })
 }
 
 fn stop_local_pmxcfs(run: &Run<'_>) -> anyhow::Result<()> {

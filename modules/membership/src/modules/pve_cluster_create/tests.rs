@@ -142,15 +142,33 @@ fn rerun_converges_after_a_kill_at_any_command() {
     }
 }
 
-#[test]
-fn creation_is_not_rolled_back_after_other_nodes_have_joined() {
+/// Returns a node for each command at which the creation can be killed.
+fn killed_creations() -> impl Iterator<Item = Fake> {
     let kill_at = |number| {
         let fake = fresh_node("pve1", "10.88.0.11");
         let has_completed =
             killed_at(&fake, number, |node| run_module(run, node, &invocation(&MODULE, args()))).is_some();
         (!has_completed).then_some(fake)
     };
-    let fake = (1..).map_while(kill_at).last().unwrap();
+    (1..).map_while(kill_at)
+}
+
+#[test]
+fn creation_that_has_discarded_its_snapshot_is_not_reported_as_rolled_back() {
+    let journal = |fake: &Fake| {
+        operation::unfinished(&fake.node()).unwrap().filter(|journal| journal.marks.contains_key("began"))
+    };
+    let fake = killed_creations().find(|fake| journal(fake).is_some()).unwrap();
+    operation::snapshot::discard(&fake.node(), &journal(&fake).unwrap().id).unwrap();
+    // The cluster exists, but corosync is not running.
+    fake.write("/etc/corosync/corosync.conf", &conf_with_second_node().replace("oracle", "prod"));
+    call(&fake, args());
+    assert_eq!(Journal::all(&fake.node()).unwrap()[0].state, operation::State::Failed);
+}
+
+#[test]
+fn creation_is_not_rolled_back_after_other_nodes_have_joined() {
+    let fake = killed_creations().last().unwrap();
     let conf = conf_with_second_node().replace("oracle", "prod");
     for path in ["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] {
         fake.write(path, &conf);

@@ -268,6 +268,20 @@ fn interrupted_join(is_api: bool, number: usize) -> (Option<Fake>, bool) {
 }
 
 #[test]
+fn join_that_has_discarded_its_snapshot_is_not_reported_as_rolled_back() {
+    let fake = (1..).find_map(|number| interrupted_join(false, number).0).unwrap();
+    let journal = operation::unfinished(&fake.node()).unwrap().unwrap();
+    operation::snapshot::discard(&fake.node(), &journal.id).unwrap();
+    fake.on(|_, cmd| {
+        cmd.line()
+            .starts_with("pvecm updatecerts")
+            .then(|| Err(host::RunError::NotFound { program: "pvecm".into() }))
+    });
+    call(&fake, json!({"cluster_name": "oracle", "state": "recovered"}));
+    assert_eq!(operation::Journal::all(&fake.node()).unwrap()[0].state, operation::State::Failed);
+}
+
+#[test]
 fn interrupted_join_is_not_rolled_back_on_a_member_without_quorum() {
     for is_api in [false, true] {
         let mut refusal_count = 0;
