@@ -257,12 +257,13 @@ impl File for OpenFile {
         self.process.set_owner(&self.path, uid, gid)
     }
 
-    fn try_lock(&mut self, _: LockKind) -> io::Result<bool> {
+    fn try_lock(&mut self, kind: LockKind) -> io::Result<bool> {
         let (mut world, node) = (self.process.enter()?, self.process.node);
-        self.is_locked =
-            !world.processes.values().any(|other| other.node == node && other.locks.contains(&self.path));
+        self.is_locked = (world.processes.values().filter(|other| other.node == node))
+            .filter_map(|other| other.locks.get(&self.path))
+            .all(|held| [*held, kind] == [LockKind::SharedFlock; 2]);
         if let Some(own) = world.processes.get_mut(&self.process.pid).filter(|_| self.is_locked) {
-            own.locks.push(self.path.clone());
+            own.locks.insert(self.path.clone(), kind);
         }
         Ok(self.is_locked)
     }
@@ -273,7 +274,7 @@ impl Drop for OpenFile {
         if self.is_locked
             && let Some(own) = self.process.simulation.world().processes.get_mut(&self.process.pid)
         {
-            own.locks.retain(|path| *path != self.path);
+            own.locks.remove(&self.path);
         }
     }
 }

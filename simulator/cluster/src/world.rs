@@ -5,6 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use host::LockKind;
+
 use crate::claims::Configuration;
 use crate::faults::Injection;
 use crate::node::Machine;
@@ -24,8 +26,8 @@ pub struct ProcessState {
     pub has_sigterm: bool,
     /// Whether the process has acknowledged SIGTERM, and ignores it from now on.
     pub ignores_sigterm: bool,
-    /// The lock files that the process holds.
-    pub locks: Vec<String>,
+    /// The locks that the process holds, by path.
+    pub locks: BTreeMap<String, LockKind>,
     pub environment: BTreeMap<&'static str, String>,
 }
 
@@ -129,7 +131,7 @@ impl World {
             started_at: self.now,
             has_sigterm: false,
             ignores_sigterm: false,
-            locks: Vec::new(),
+            locks: BTreeMap::new(),
             environment: BTreeMap::new(),
         };
         self.processes.insert(self.last_pid, state);

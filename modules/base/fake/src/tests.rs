@@ -114,3 +114,17 @@ fn parallel_work_runs_sequentially_on_the_calling_thread() {
     assert_eq!(threads, [std::thread::current().id(); 3]);
     assert_eq!(fake.calls(), ["logger a", "logger b", "logger c"]);
 }
+
+#[test]
+fn exclusive_lock_waits_for_every_shared_lock() {
+    let (fake, path) = (Fake::standalone("pve1", "10.88.0.11"), "/lock");
+    let node = fake.node();
+    let now = || host::Deadline::after(&node, Duration::ZERO);
+    let mut shared = vec![node.lock_shared(path, now()).unwrap(), node.lock_shared(path, now()).unwrap()];
+    while !shared.is_empty() {
+        assert!(node.lock(path, now()).is_err());
+        shared.pop();
+    }
+    let _exclusive = node.lock(path, now()).unwrap();
+    assert!(node.lock_shared(path, now()).is_err());
+}

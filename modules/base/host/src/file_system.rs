@@ -110,8 +110,10 @@ pub enum Access {
 /// The two kinds of advisory lock, which do not exclude each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockKind {
-    /// flock(2).
+    /// An exclusive flock(2).
     Flock,
+    /// A shared flock(2).
+    SharedFlock,
     /// A record lock on the whole file, as in fcntl(2).
     Record,
 }

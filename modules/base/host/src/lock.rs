@@ -32,10 +32,20 @@ impl Node {
     /// Acquires an exclusive lock on a file, waiting until the deadline. A missing file is created, accessible only to
     /// root.
     pub fn lock(&self, path: &str, deadline: Deadline) -> anyhow::Result<Lock> {
+        self.flock(path, LockKind::Flock, deadline)
+    }
+
+    /// Like [`Node::lock`], but any number of processes can hold the lock at once. An exclusive lock waits for all of
+    /// them.
+    pub fn lock_shared(&self, path: &str, deadline: Deadline) -> anyhow::Result<Lock> {
+        self.flock(path, LockKind::SharedFlock, deadline)
+    }
+
+    fn flock(&self, path: &str, kind: LockKind, deadline: Deadline) -> anyhow::Result<Lock> {
         let opened = self.files().open(path, Access::Append);
         let mut file = opened.with_context(|| format!("cannot open lock file {path:?}"))?;
         deadline.wait(self, &format!("the lock {path:?}"), Duration::from_millis(20), || {
-            Ok(match file.try_lock(LockKind::Flock).with_context(|| format!("cannot lock {path:?}"))? {
+            Ok(match file.try_lock(kind).with_context(|| format!("cannot lock {path:?}"))? {
                 true => Progress::Done(()),
                 false => Progress::Pending("another process holds the lock".to_owned()),
             })

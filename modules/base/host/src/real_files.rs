@@ -206,10 +206,12 @@ impl File for RealFile {
             l_len: 0,
             l_pid: 0,
         };
+        let mut flock = |file: fs::File, argument: FlockArg| {
+            Flock::lock(file, argument).map(|lock| self.lock = Some(lock)).map_err(|(_, errno)| errno)
+        };
         let locked = match kind {
-            LockKind::Flock => Flock::lock(self.file.try_clone()?, FlockArg::LockExclusiveNonblock)
-                .map(|lock| self.lock = Some(lock))
-                .map_err(|(_, errno)| errno),
+            LockKind::Flock => flock(self.file.try_clone()?, FlockArg::LockExclusiveNonblock),
+            LockKind::SharedFlock => flock(self.file.try_clone()?, FlockArg::LockSharedNonblock),
             LockKind::Record => fcntl(&self.file, FcntlArg::F_SETLK(&whole_file)).map(drop),
         };
         match locked {

@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use formats::ceph::parse_global;
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
-use host::{Cmd, Deadline, Node, Progress};
+use host::paths::RUNTIME_DIR;
+use host::{Cmd, Deadline, Lock, Node, Progress};
 use observe::controller::Controller;
 use tools::{ceph, guests, mounts, names, pmxcfs, services, tasks};
 
@@ -20,8 +21,8 @@ use crate::maintenance::{StoppedGuest, running_guests};
 
 /// The subcommand of the `pve` binary that runs one of these steps.
 pub const COMMAND: &str = "__shutdown";
-/// Lock file held by the module until it has reported the result of the shutdown.
-pub const REPORT_LOCK: &str = "/run/sddc-pve/shutdown.lock";
+/// The lock file of [`delay_power_off`].
+const REPORT_LOCK: &str = "/run/sddc-pve/shutdown.lock";
 /// Prefix of the response line that lists the startup orders of the running guests.
 pub(super) const ORDERS_PREFIX: &str = "startup orders:";
 const POWER_OFF_UNIT: &str = "sddc-pve-power-off.service";
@@ -62,7 +63,11 @@ pub fn run_step(node: &Node, step_args: &[String]) -> anyhow::Result<String> {
         [step, age] if step == "status" => {
             return Ok(serde_json::to_string(&Status::local(node, parse_number(age)?)?)?);
         }
-        [step, rest @ ..] if step == "off" => begin_power_off(node, rest)?,
+        [step, rest @ ..] if step == "off" => {
+            let _lock = delay_power_off(node);
+            begin_power_off(node, rest)?;
+            return Ok(record_if_missed(node));
+        }
         [step, seconds, predecessors] if step == "last" => {
             power_off(node, predecessors, deadline_after(seconds)?)?
         }
@@ -124,9 +129,7 @@ fn stop_guests(node: &Node, osds: u64, deadline: Deadline) -> anyhow::Result<Str
     let (running_guests, mut notes) = stop_jobs(node, &own_name)?;
     // A full disk must not cause guests to keep running until the power is cut.
     if let Err(error) = record_guests(node, &running_guests, osds) {
-        notes.push(format!(
-            "could not record the running guests, so those with onboot will start instead: {error:#}"
-        ));
+        notes.push(not_recorded_note(&error));
         let remembered = hold::remember_unsaved(node, &running_guests);
         notes.extend(
             remembered.err().map(|error| format!("sddc.pve.start will not find them either: {error:#}")),
@@ -179,6 +182,20 @@ fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> any
     hold.activate(node)
 }
 
+/// Records the guests of a member that the leader could not reach in the earlier steps. Returns a note if that fails.
+fn record_if_missed(node: &Node) -> String {
+    if hold::is_holding(node) {
+        return String::new();
+    }
+    let stopped = names::own_name(node).and_then(|own_name| stop_jobs(node, &own_name));
+    let recorded = stopped.and_then(|(running_guests, _)| record_guests(node, &running_guests, 0));
+    recorded.err().map(|error| not_recorded_note(&error)).unwrap_or_default()
+}
+
+fn not_recorded_note(error: &anyhow::Error) -> String {
+    format!("could not record the running guests, so those with onboot will start instead: {error:#}")
+}
+
 /// Unmounts Ceph file systems, because a node hangs during shutdown if their monitors are already down. pvestatd is
 /// stopped first, because it would otherwise mount them again.
 fn unmount_ceph(node: &Node) -> anyhow::Result<()> {
@@ -199,6 +216,13 @@ pub(super) fn online(node: &Node) -> anyhow::Result<Vec<String>> {
 fn configured_nodes(node: &Node) -> Vec<String> {
     let conf = node.read(LOCAL_CONF).ok().flatten().and_then(|text| CorosyncConf::parse(&text).ok());
     conf.unwrap_or_default().nodes().into_iter().map(|configured| configured.name).collect()
+}
+
+/// Makes a power-off wait until the returned lock is dropped, for at most [`REPORT_TIMEOUT`]. The lock is shared,
+/// because the module of an interrupted run may still be running. A shutdown continues without it.
+pub fn delay_power_off(node: &Node) -> Option<Lock> {
+    node.create_private_dir(RUNTIME_DIR).ok()?;
+    node.lock_shared(REPORT_LOCK, Deadline::after(node, Duration::ZERO)).ok()
 }
 
 /// Starts the power-off in a transient unit, so that the leader receives the response first.

@@ -2,12 +2,9 @@
 
 pub mod spec;
 
-use std::time::Duration;
-
 use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::ensure;
-use host::paths::RUNTIME_DIR;
-use host::{Deadline, Node};
+use host::Node;
 use module_support::session::{Session, strings};
 use module_support::steps::{Steps, WorkResult};
 use operation::Operation;
@@ -75,11 +72,8 @@ fn prepare(node: &Node, args: &Args, check_mode: bool) -> WorkResult<Output> {
 
 fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let cluster = args.cluster_name;
-    let _report_lock = (!check_mode).then(|| {
-        // If an earlier run still holds the lock, the node waits for that run before it powers off.
-        node.create_private_dir(RUNTIME_DIR)
-            .and_then(|()| node.lock(member::REPORT_LOCK, Deadline::after(node, Duration::ZERO)))
-    });
+    // The node must stay on until the module has reported its result.
+    let _lock = (!check_mode).then(|| member::delay_power_off(node));
     let mut session =
         Session::begin(node, args.timeout, check_mode, Request::KIND, |_| shutdown::target(&cluster))?;
     session.audit = args.audit;
