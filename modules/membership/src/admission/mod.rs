@@ -254,9 +254,10 @@ fn quorum_problems(membership: &MembershipState, decision: &Decision) -> Vec<Str
     if i64::from(new_votes) > capacity {
         let remedy = match offline_members.as_str() {
             "" => "admit fewer nodes at a time".to_owned(),
-            offline_members => {
-                format!("bring {offline_members} online first, or admit fewer nodes at a time")
-            }
+            offline_members => format!(
+                "bring {offline_members} online first, or admit fewer nodes at a time; if an offline member is \
+                 running, run sddc.pve.recover"
+            ),
         };
         problems.push(format!(
             "adding {new_votes} vote(s) now would break quorum until the new nodes are online (currently online: \

@@ -61,7 +61,8 @@ fn a_member_may_be_offline_if_the_others_have_enough_votes() {
         problems,
         [
             "adding 1 vote(s) now would break quorum until the new nodes are online (currently online: 2 of 3 votes): \
-             bring pve3 online first, or admit fewer nodes at a time"
+             bring pve3 online first, or admit fewer nodes at a time; if an offline member is running, run \
+             sddc.pve.recover"
         ]
     );
     let problems = decide(&cluster(5, 4), &[new_node(6), new_node(7), new_node(8)]).unwrap_err();

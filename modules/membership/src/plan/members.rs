@@ -192,8 +192,8 @@ pub(super) fn decide(
         )),
         (Some(facts), None) if facts.cluster.is_some() => refusal(format!(
             "this node still has the cluster's configuration, but is no longer in the node list of {:?}: run \
-             sddc.pve.rejoin -e pve_rejoin=NODE",
-            cluster.primary.name
+             sddc.pve.rejoin -e pve_rejoin={}",
+            cluster.primary.name, node.name
         )),
         _ => return,
     };
@@ -240,7 +240,9 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
                      sddc.pve.recover"
                         .to_owned()
                 }
-                names => format!("bring {names} online, or check the node's links with corosync-cfgtool -s"),
+                names => {
+                    format!("bring {names} online; if the missing nodes are running, run sddc.pve.recover")
+                }
             };
             format!(
                 "the node has no quorum ({} of {} votes): {remedy}",

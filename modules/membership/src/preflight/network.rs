@@ -248,7 +248,7 @@ pub(super) fn peer_ports_reachable(context: &Context<'_>) -> anyhow::Result<Find
     let hint = match context.purpose {
         Purpose::Member => {
             "check that the node is online, that its service is running, and that the firewalls between the nodes \
-             allow the port"
+             allow the port; if the service does not start, run sddc.pve.recover"
         }
         _ => {
             "start the service (ssh, pveproxy) on that node, or open the port in the firewalls between the nodes"

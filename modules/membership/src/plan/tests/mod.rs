@@ -382,10 +382,24 @@ fn joins_are_refused_without_quorum_and_offline_members_are_listed() {
     assert_eq!(actions(&plan), [Refuse, Refuse]);
     assert_eq!(
         reason(&plan, "pve1"),
-        "the node has no quorum (1 of 3 votes): bring pve2, pve3 online, or check the node's links with \
-         corosync-cfgtool -s"
+        "the node has no quorum (1 of 3 votes): bring pve2, pve3 online; if the missing nodes are running, run \
+         sddc.pve.recover"
     );
     assert!(reason(&plan, "pve4").contains("the cluster has no quorum"));
+}
+
+#[test]
+fn node_that_the_cluster_no_longer_lists_is_told_to_rejoin() {
+    let nodes = vec![
+        member("pve1", &conf_without(&["pve3"]), None),
+        member("pve3", &golden::file_in(THREE_NODE_CONF), Some(&[])),
+    ];
+    let plan = plan(&request(nodes));
+    assert!(
+        reason(&plan, "pve3").ends_with("run sddc.pve.rejoin -e pve_rejoin=pve3"),
+        "{:?}",
+        plan.decisions
+    );
 }
 
 #[test]
