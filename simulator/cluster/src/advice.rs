@@ -6,7 +6,9 @@ use serde_json::json;
 
 use crate::case::{is_success, run_playbook, settle};
 use crate::node::corosync::LOCAL_CONF;
+use crate::node::install::CONTROLLER_KEY;
 use crate::node::pmxcfs::SHARED_CONF;
+use crate::node::systemd;
 use crate::process::Process;
 use crate::programs::shell;
 use crate::scenarios::Scenario;
@@ -45,9 +47,27 @@ pub fn follow(simulation: &Simulation, scenario: &Scenario, text: &str) -> bool 
         }
     }
     let has_followed =
-        wait(simulation, text) | run_commands(simulation, text) || run_playbooks(simulation, scenario, text);
+        reboot_unreachable(simulation, text) | wait(simulation, text) | run_commands(simulation, text)
+            || run_playbooks(simulation, scenario, text);
     settle(simulation);
     has_followed
+}
+
+/// Reboots the nodes that refuse the controller's key. Proxmox VE keeps root's keys in pmxcfs, which does not start
+/// with a full disk. If a playbook had locked root out, that would have broken an invariant.
+fn reboot_unreachable(simulation: &Simulation, text: &str) -> bool {
+    let mut world = simulation.world();
+    let is_refusing = |node: &usize| {
+        text.contains("Permission denied (publickey") && !world.accepts_key(*node, CONTROLLER_KEY)
+    };
+    let nodes = Vec::from_iter((0..world.nodes.len()).filter(is_refusing));
+    for &node in &nodes {
+        world.log(node, "ADVICE reboot");
+        world.lose_power(node, true);
+    }
+    drop(world);
+    nodes.iter().for_each(|node| systemd::boot(simulation, *node));
+    !nodes.is_empty()
 }
 
 fn wait(simulation: &Simulation, text: &str) -> bool {
@@ -86,8 +106,13 @@ fn run_playbooks(simulation: &Simulation, scenario: &Scenario, text: &str) -> bo
         let is_advised = text.contains(&format!("sddc.pve.remove -e pve_remove={name}"));
         (is_advised && world.standalone_problem(node).is_none()).then_some(name)
     });
+    let mut names =
+        Vec::from_iter(simulation.world().nodes.iter().map(|machine| machine.name.clone())).into_iter();
+    let to_rejoin = names.find(|name| text.contains(&format!(": run sddc.pve.rejoin -e pve_rejoin={name}")));
     if let Some(name) = former_member {
         run("remove", json!({"pve_remove": name}));
+    } else if let Some(name) = to_rejoin {
+        run("rejoin", json!({"pve_rejoin": name}));
     } else if text.contains("pve_shutdown_force=true") {
         run("shutdown", json!({"pve_shutdown_force": true}));
     } else if text.contains("sddc.pve.recover") {
@@ -97,8 +122,11 @@ fn run_playbooks(simulation: &Simulation, scenario: &Scenario, text: &str) -> bo
         }
     } else {
         // The rollback of `site` has already done what this message asks for.
-        return text.contains("then run the join again (rollback: ")
+        let is_done = text.contains("then run the join again (rollback: ")
             && text.contains(" was removed from cluster");
+        // This run has itself waited for an operation of the previous run, or has finished another node's join.
+        let is_outdated = ["its process was killed before it finished", "finish that join (sddc.pve.site)"];
+        return is_done || is_outdated.iter().any(|message| text.contains(message));
     }
     true
 }

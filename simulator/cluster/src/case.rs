@@ -141,7 +141,9 @@ impl Case {
                     simulation.world().violate(format!("the playbook still fails: {}", messages(&outcome)));
                     break;
                 }
-                (recovery, advice_count) = (Recovery::Advice, advice_count + 1);
+                // Advice that a further fault has interrupted must be followed again.
+                advice_count += usize::from(!simulation.world().has_new_fault);
+                recovery = Recovery::Advice;
             } else if !is_success(&outcome) || scenario.goal_problem(&simulation.world()).is_some() {
                 recovery = recovery.max(Recovery::Rerun);
             }

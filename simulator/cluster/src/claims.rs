@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::faults::TEMPORARY_FILE;
 use crate::node::corosync::Config;
-use crate::node::pmxcfs::{MOUNT_POINT, SHARED_CONF};
+use crate::node::pmxcfs::{DATABASE, MOUNT_POINT, SHARED_CONF};
 use crate::node::tree::descendants;
 use crate::world::World;
 
@@ -38,8 +38,10 @@ impl Configuration {
 
 impl World {
     pub fn configuration(&self, node: usize) -> Configuration {
+        let running = self.pmxcfs(node).map(|pmxcfs| &pmxcfs.database);
+        let stored = running.is_none().then(|| self.database_in(&self.text(node, DATABASE)?)).flatten();
         let local = CONFIGURATION_DIRECTORIES.map(|path| descendants(&self.nodes[node].disk.tree, path));
-        let shared = self.pmxcfs(node).map(|pmxcfs| descendants(&pmxcfs.database.tree, MOUNT_POINT));
+        let shared = running.or(stored.as_ref()).map(|database| descendants(&database.tree, MOUNT_POINT));
         let entries = local.into_iter().chain(shared).flatten().filter(|(path, _)| is_configuration(path));
         Configuration(entries.map(|(path, entry)| (path.clone(), entry.data.clone())).collect())
     }
@@ -89,8 +91,15 @@ impl World {
         let text = self.text(node, path).unwrap_or_default();
         // Most writes only record a step, and need not be parsed.
         if text.contains("rolled_back") && state_of(&text) == "rolled_back" {
-            let changes = self.configuration(node).changes_since(&self.before_operations[&key]).join(", ");
-            if !changes.is_empty() {
+            let now = self.configuration(node);
+            let changes = now.changes_since(&self.before_operations[&key]).join(", ");
+            // A rollback may also remove what a failed attempt had left behind.
+            let is_before_failure = self.before_operations.iter().any(|((other, journal), before)| {
+                *other == node
+                    && state_of(&self.text(node, journal).unwrap_or_default()) == "failed"
+                    && now.changes_since(before).is_empty()
+            });
+            if !changes.is_empty() && !is_before_failure {
                 self.violate(format!("the operation {path} was rolled back, but changed {changes}"));
             }
         }

@@ -1,7 +1,7 @@
 //! A fixed sample of fault cases, and the properties of the simulator that all results depend on.
 
 use Match::{First, Last};
-use simulator::Fault::{FullDisk, Kill, LatePowerLoss, Partition, PeerPowerLoss, PowerLoss};
+use simulator::Fault::{FullDisk, Kill, LatePowerLoss, LostController, Partition, PeerPowerLoss, PowerLoss};
 use simulator::Recovery::{Advice, Rerun};
 use simulator::{Case, Fault, Recovery, SCENARIOS, Scenario, run_all, single_faults};
 
@@ -129,10 +129,12 @@ fn faults_that_once_did_harm_need_no_more_effort_than_expected() {
 }
 
 /// Adds a fault to a case, at the first effect after its last fault whose line in the trace contains the text.
+/// `A > B` stands for the first line with B that follows a line with A.
 fn add_fault(case: &mut Case, fault: Fault, text: &str) {
     let trace = case.run().trace;
     let start = trace.iter().rposition(|line| line.contains(" FAULT ")).unwrap_or(0);
-    let line = trace[start..].iter().find(|line| line.contains(text)).expect(text);
+    let mut lines = trace[start..].iter();
+    let line = text.split(" > ").fold("", |_, part| lines.find(|line| line.contains(part)).expect(text));
     let number = line.split(' ').find_map(|word| word.strip_prefix('#')?.parse().ok()).expect(line);
     case.faults.push((fault, number));
 }
@@ -157,4 +159,70 @@ fn a_case_follows_as_many_pieces_of_advice_as_it_has_faults() {
     assert_eq!(report.violations, [""; 0], "cargo xtask simulate replay {case}");
     let is_advised = |line: &&String| line.contains(" ADVICE ") || *line == "PLAYBOOK recover";
     assert_eq!(report.trace.iter().filter(is_advised).count(), 3, "cargo xtask simulate replay {case}");
+}
+
+/// A scenario, a seed, the faults as [`add_fault`] takes them, and a text that the trace must contain.
+type Sequence = (&'static str, u64, [(Fault, &'static str); 2], &'static str);
+
+/// Sequences of faults that the product once did not recover from.
+const SEQUENCES: [Sequence; 6] = [
+    // A member misses a change to corosync.conf, and a join needs its vote.
+    (
+        "fourth-node",
+        79067,
+        [(FullDisk, "/0000"), (PowerLoss, "rename to /etc/pve/priv/sddc-pve-seen/pve3")],
+        "adding 1 vote(s) now would break quorum",
+    ),
+    // The second node loses quorum while its interrupted join is being finished, and must stay a member.
+    (
+        "api",
+        79145,
+        [
+            (Kill, "operation.service: systemctl reload-or-restart"),
+            (PeerPowerLoss, "systemctl kill --signal=HUP"),
+        ],
+        "could not be finished afterwards",
+    ),
+    // The rollback of a creation is killed while pmxcfs is in local mode.
+    (
+        "api",
+        81184,
+        [(LatePowerLoss, "systemd: start pmxcfs"), (Kill, "unlink /etc/pve/corosync.conf")],
+        "killall pmxcfs",
+    ),
+    // The rollback of a join is repeated after it has removed root's own key file.
+    (
+        "fourth-node",
+        82976,
+        [(Partition, "systemctl start corosync"), (PowerLoss, "unlink /var/lib/sddc-pve/snapshots/")],
+        "recover_operation: systemd-run",
+    ),
+    // The module of the first run is still running when the second run begins.
+    (
+        "shutdown",
+        79190,
+        [(LostController, "sshd: symlink /etc/systemd/system/"), (Kill, "shut down guest 111")],
+        "PLAYBOOK shutdown succeeds",
+    ),
+    // The leader reaches the other members again only when it powers them off.
+    (
+        "shutdown",
+        81841,
+        [(Partition, "outage.json > /operations/"), (LostController, "shut down guest 111 > /operations/")],
+        "systemd: shut down guest 121",
+    ),
+];
+
+#[test]
+fn sequences_of_faults_that_once_did_harm_are_survived() {
+    for (name, seed, faults, expected) in SEQUENCES {
+        let mut case = Case { scenario: Scenario::named(name).unwrap(), faults: Vec::new(), seed };
+        faults.into_iter().for_each(|(fault, text)| add_fault(&mut case, fault, text));
+        let report = case.run();
+        assert_eq!(report.violations, [""; 0], "cargo xtask simulate replay {case}");
+        assert!(
+            report.trace.iter().any(|line| line.contains(expected)),
+            "cargo xtask simulate replay {case}"
+        );
+    }
 }

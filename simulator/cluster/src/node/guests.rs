@@ -20,15 +20,17 @@ const HALT_TIME: Duration = Duration::from_secs(8);
 pub struct Started {
     /// The time at which each guest halts, once it has been asked to.
     halt_times: BTreeMap<u32, Option<Duration>>,
-    /// The guests that the node cannot be expected to remember: they lost power before they were asked to shut down, or
-    /// were asked while the disk was full.
+    /// The guests that the node cannot be expected to remember: they lost power before they were asked to shut down or
+    /// after a failed start, or were asked while the disk was full.
     pub forgotten: BTreeSet<u32>,
+    /// The guests whose last start failed.
+    failed: BTreeSet<u32>,
 }
 
 impl Started {
     pub fn lose_power(&mut self) {
         let crashed = std::mem::take(&mut self.halt_times).into_iter().filter(|(_, time)| time.is_none());
-        self.forgotten.extend(crashed.map(|(id, _)| id));
+        self.forgotten.extend(crashed.map(|(id, _)| id).chain(std::mem::take(&mut self.failed)));
     }
 }
 
@@ -76,6 +78,7 @@ impl World {
 
     pub fn run_guest(&mut self, node: usize, id: u32) {
         self.changes += 1;
+        self.nodes[node].guests.failed.remove(&id);
         self.nodes[node].guests.halt_times.insert(id, None);
     }
 
@@ -92,6 +95,7 @@ pub fn start(process: &Process, id: u32) -> io::Result<Result<(), String>> {
     let node = process.node;
     let mut world = process.effect(format!("start guest {id}"))?;
     if !world.is_pmxcfs_quorate(node) {
+        world.nodes[node].guests.failed.insert(id);
         return Ok(Err("cluster not ready - no quorum?".to_owned()));
     } else if world.running_guests(node).contains(&id) {
         return Ok(Err(format!("VM {id} already running")));
