@@ -161,7 +161,7 @@ fn creation_that_has_discarded_its_snapshot_is_not_reported_as_rolled_back() {
     let fake = killed_creations().find(|fake| journal(fake).is_some()).unwrap();
     operation::snapshot::discard(&fake.node(), &journal(&fake).unwrap().id).unwrap();
     // The cluster exists, but corosync is not running.
-    fake.write("/etc/corosync/corosync.conf", &conf_with_second_node().replace("oracle", "prod"));
+    fake.write("/etc/corosync/corosync.conf", conf_with_second_node().replace("oracle", "prod"));
     call(&fake, args());
     assert_eq!(Journal::all(&fake.node()).unwrap()[0].state, operation::State::Failed);
 }
