@@ -20,6 +20,7 @@ pub mod privileges;
 pub mod ready;
 mod repository;
 mod snapshot;
+pub mod subnets;
 
 pub use fault::Fault;
 pub use nodes::Lab;

@@ -15,7 +15,7 @@ use super::disks::Disks;
 use super::engine::{self, Container, client};
 use super::image::{Kind, Recipe};
 use super::layout::{DELAYS_FILE, LINKS, Link, Node, SHARED_MOUNT, shared_volume};
-use super::{cable, image, ipv6, limits, log_progress, ready};
+use super::{cable, image, ipv6, limits, log_progress, ready, subnets};
 
 /// Timeout for a node to boot and start its services, allowing for a busy lab host.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -469,6 +469,7 @@ pub fn ensure_network(link: Link) -> Result<()> {
     if engine::exists("network", &link.network()) {
         return Ok(());
     }
+    subnets::check_free(link)?;
     engine::create_network(link).with_context(|| {
         format!(
             "the lab requires the subnet {}: remove whatever else is using it, or use a different lab number",

@@ -11,8 +11,8 @@ use ansible_module::{Module, Outcome};
 use anyhow::{Context, Result, bail, ensure};
 use lab_nodes::access::{self, INVENTORY_HEADER};
 use lab_nodes::image::Recipe;
-use lab_nodes::layout::Node;
-use lab_nodes::{Fault, Lab, engine, lock, privileges};
+use lab_nodes::layout::{LINKS, Node};
+use lab_nodes::{Fault, Lab, engine, lock, privileges, subnets};
 
 use crate::selection::{self, absolute};
 use plan::{Change, ExistingNode};
@@ -59,6 +59,7 @@ fn start(
     }
     let mut lab = Lab::at(directory, recipe);
     lab.check_ownership()?;
+    LINKS.into_iter().try_for_each(subnets::check_free)?;
     lab.disks = Some(disks);
     let nodes = Node::first(count);
     let mut changes = plan::plan(&gather(&lab)?, &nodes, disks, args.cluster)?;

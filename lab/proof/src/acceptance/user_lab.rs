@@ -115,48 +115,71 @@ fn playbook(ctx: &ScenarioContext<'_>) -> Result<()> {
     // The extra package forces a new layer. Podman has no Debian image, so it can only get the layer from the cache.
     let debian = stand_in_for_debian(&ctx.dir())?;
     for engine in ["docker", "podman"] {
-        let options = format!(
-            "-e 'pve_lab_engine={engine} pve_lab_nodes=2 pve_lab_disks=1 pve_lab_packages=jq pve_lab_cache=cache \
-             pve_lab_debian_image={debian}'"
-        );
-        user.run(&format!("{LAB_UP} {options}"))?;
-        ensure!(
-            user.run(&format!("{LAB_UP} {options}"))?.contains("changed=0"),
-            "{engine}: the second run made changes"
-        );
-        let check_command =
-            "jq -n 1 && pvecm status | grep -q \"^Total votes: *2\" && test -b /dev/disk/by-id/*-disk1";
-        user.run(&format!("ansible -i lab.ini all -m shell -a '{check_command}'"))?;
-        let fault = |extra_args: &str| {
-            user.run(&format!(
-                "ansible localhost -m sddc.pve.pve_lab_fault -a 'engine={engine} node=pve2 {extra_args}'"
-            ))
-        };
-        let read_disk = "ansible -i lab.ini pve2 -a 'dd if=/dev/disk/by-id/virtio-pve2-disk1 of=/dev/null count=1 iflag=direct'";
-        for (name, is_reachable) in [("disk_broken", true), ("cable_out", false), ("power_off", false)] {
-            fault(&format!("fault={name}"))?;
-            let output = user.run(&format!("{read_disk}; true"))?;
-            ensure!(
-                !output.contains("1+0 records in") && output.contains("UNREACHABLE") != is_reachable,
-                "{name}: {output}"
-            );
-            fault(&format!("fault={name} state=absent"))?;
-            ensure!(user.run(read_disk)?.contains("1+0 records in"), "the fault {name} was not cleared");
+        if let Err(error) = lab_with_disks(&user, engine, &debian) {
+            // The test runner removes only Docker labs, and a Podman lab would keep the subnets from later tests.
+            user.run(&format!("{LAB_DOWN} -e pve_lab_engine={engine}"))
+                .with_context(|| format!("cannot remove the lab after this failure: {error:#}"))?;
+            return Err(error);
         }
-        let other_user_output =
-            user.run(&format!("! {LAB_DOWN} -e 'pve_lab_engine={engine} pve_lab_directory=other'"))?;
-        ensure!(
-            other_user_output.contains("started by another user"),
-            "{engine}: removing another user's lab was not refused: {other_user_output}"
-        );
-        let base = user.run("ls cache")?.trim().trim_end_matches(".tar").replace("base-", "base:");
-        user.run(&format!("{LAB_DOWN} -e pve_lab_engine={engine}"))?;
-        ensure_no_leftovers(engine)?;
-        // The images of other labs on this host may be in use.
-        let (listing, prefix) = ("images --format {{.Repository}}:{{.Tag}}", name_prefix(engine));
-        user.run(&format!("{engine} rmi $({engine} {listing} | grep '{prefix}.*ceph-node') {base}"))?;
     }
     Cmd::new("docker").args(["rmi", &debian]).read().map(drop)
+}
+
+/// Starts a lab with disks in `engine`, injects faults, and removes the lab.
+fn lab_with_disks(user: &Newcomer, engine: &str, debian: &str) -> Result<()> {
+    let options = format!(
+        "-e 'pve_lab_engine={engine} pve_lab_nodes=2 pve_lab_disks=1 pve_lab_packages=jq pve_lab_cache=cache \
+         pve_lab_debian_image={debian}'"
+    );
+    user.run(&format!("{LAB_UP} {options}"))?;
+    ensure!(
+        user.run(&format!("{LAB_UP} {options}"))?.contains("changed=0"),
+        "{engine}: the second run made changes"
+    );
+    if engine == "podman" {
+        ensure_docker_refuses_the_same_subnets(user)?;
+    }
+    let check_command =
+        "jq -n 1 && pvecm status | grep -q \"^Total votes: *2\" && test -b /dev/disk/by-id/*-disk1";
+    user.run(&format!("ansible -i lab.ini all -m shell -a '{check_command}'"))?;
+    let fault = |extra_args: &str| {
+        user.run(&format!(
+            "ansible localhost -m sddc.pve.pve_lab_fault -a 'engine={engine} node=pve2 {extra_args}'"
+        ))
+    };
+    let read_disk = "ansible -i lab.ini pve2 -a 'dd if=/dev/disk/by-id/virtio-pve2-disk1 of=/dev/null count=1 iflag=direct'";
+    for (name, is_reachable) in [("disk_broken", true), ("cable_out", false), ("power_off", false)] {
+        fault(&format!("fault={name}"))?;
+        let output = user.run(&format!("{read_disk}; true"))?;
+        ensure!(
+            !output.contains("1+0 records in") && output.contains("UNREACHABLE") != is_reachable,
+            "{name}: {output}"
+        );
+        fault(&format!("fault={name} state=absent"))?;
+        ensure!(user.run(read_disk)?.contains("1+0 records in"), "the fault {name} was not cleared");
+    }
+    let other_user_output =
+        user.run(&format!("! {LAB_DOWN} -e 'pve_lab_engine={engine} pve_lab_directory=other'"))?;
+    ensure!(
+        other_user_output.contains("started by another user"),
+        "{engine}: removing another user's lab was not refused: {other_user_output}"
+    );
+    let base = user.run("ls cache")?.trim().trim_end_matches(".tar").replace("base-", "base:");
+    user.run(&format!("{LAB_DOWN} -e pve_lab_engine={engine}"))?;
+    ensure_no_leftovers(engine)?;
+    // The images of other labs on this host may be in use.
+    let (listing, prefix) = ("images --format {{.Repository}}:{{.Tag}}", name_prefix(engine));
+    user.run(&format!("{engine} rmi $({engine} {listing} | grep '{prefix}.*ceph-node') {base}"))?;
+    Ok(())
+}
+
+/// Checks that a Docker lab with the number of the running Podman lab is refused, and that nothing is created.
+fn ensure_docker_refuses_the_same_subnets(user: &Newcomer) -> Result<()> {
+    let options = "pve_lab_engine=docker pve_lab_directory=other pve_lab_inventory=other.ini";
+    let refusal = user.run(&format!("! SDDC_PVE_LAB=${{SDDC_PVE_LAB:-1}} {LAB_UP} -e '{options}'"))?;
+    ensure!(refusal.contains("the interface podman"), "subnets that are in use were not refused: {refusal}");
+    user.run("test ! -e other.ini")?;
+    ensure_no_leftovers("docker")
 }
 
 /// Builds a stand-in for the official Debian image from this host's mirror, and returns its name.
