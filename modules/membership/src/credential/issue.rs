@@ -215,6 +215,11 @@ pub fn revoke_leftovers(node: &Node, mut on_revoked: impl FnMut(RegisteredToken)
     Ok(())
 }
 
+/// Returns the warning for a token that [`revoke_leftovers`] has revoked.
+pub fn leftover_message(id: &str) -> String {
+    format!("revoked token {id}, which was never delivered because the run that issued it was interrupted")
+}
+
 /// Lists all tokens that are registered or authorised.
 pub fn list(node: &Node) -> anyhow::Result<Vec<TokenInfo>> {
     let authorised = authorized_keys::token_ids(node)?;

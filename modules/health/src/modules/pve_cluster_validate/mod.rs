@@ -2,22 +2,22 @@
 //! members. It writes only a temporary lock and a test file for the other members to read.
 
 mod names;
+mod plan;
+mod report;
 pub mod spec;
 
 use std::time::Duration;
 
-use ansible_module::{Failure, Module, ModuleResult, Outcome};
-use formats::check::{self, Selection};
+use ansible_module::{Failure, Module, ModuleResult};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
-use formats::finding::{Status, fatal_lines, unaccepted_warning_lines};
 use host::{Deadline, Node};
-use module_support::steps::{Steps, Timing};
+use module_support::steps::Steps;
 use observe::gather::add_latencies;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::causes;
-use crate::validate::{self, Expected, Inspection, View, WaitResult};
+use crate::validate::{self, Expected, View, WaitResult};
+use plan::{Cluster, Plan};
 use spec::{Args, Output};
 
 /// Timeout for the additional queries of link latencies and storages.
@@ -37,117 +37,64 @@ pub static MODULE: Module<Node, Output> = Module {
 };
 
 /// Runs the module with validated arguments.
-pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output> {
-    if args.stable_for >= args.timeout {
-        return Err(Failure::new(format!(
-            "option \"stable_for\" ({}) must be less than \"timeout\" ({})",
-            args.stable_for, args.timeout
-        )));
-    }
-    // Read errors are ignored here because the checks report them.
-    let conf = observe::shared_conf_if_mounted(node).ok().flatten();
-    let conf_nodes = conf.as_ref().map(CorosyncConf::nodes).unwrap_or_default();
-    let members = tools::pmxcfs::members_if_mounted(node).ok().flatten();
-    for name in args.nodes.iter_mut().flatten().chain(&mut args.offline_nodes) {
-        *name = names::resolve(name, &conf_nodes, members.as_ref());
-    }
-    args.ignore =
-        check::resolve_nodes(&args.ignore, |name| names::resolve(name, &conf_nodes, members.as_ref()));
-    let mut unjoined = Vec::new();
-    if check_mode && !args.report_only {
-        if members.is_some() && !node.exists(SHARED_CONF) && !node.exists(LOCAL_CONF) {
-            return Ok(not_validated());
-        }
-        if let Some(nodes) = args.nodes.as_mut().filter(|_| conf.is_some()) {
-            (*nodes, unjoined) =
-                nodes.drain(..).partition(|name| conf_nodes.iter().any(|node| node.name == *name));
-        }
-    }
-    args.cluster_name = args.cluster_name.or_else(|| observe::own_cluster_name(node));
-    if args.cluster_name.is_none() && !args.report_only {
-        return Err(Failure::new(
-            "this node is not in a cluster: create one with pve_cluster_create, or join an existing one",
-        ));
-    }
-    let (is_report_only, checks_backups, checks_storages) =
-        (args.report_only, args.check_backups, args.check_storages);
+pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
+    let cluster = read_cluster(node);
+
+    let (expected, unjoined) = match plan::plan(&cluster, &args, check_mode)? {
+        Plan::NotYetInCluster => return Ok(report::not_validated()),
+        Plan::Validate { expected, unjoined } => (expected, unjoined),
+    };
+
+    let result = validate(node, &args, &expected, &mut steps)?;
+
+    steps.warnings = report::warnings(&args, &result, &unjoined);
+    steps.finish(node, report::result(&args, &expected, result, &unjoined, steps.elapsed(node)))
+}
+
+/// Reads what the plan needs. Errors are ignored here, because the checks report them.
+fn read_cluster(node: &Node) -> Cluster {
+    let conf = observe::shared_conf_if_mounted(node).ok().flatten();
+    let members = tools::pmxcfs::members_if_mounted(node).ok().flatten();
+    Cluster {
+        name: observe::own_cluster_name(node),
+        nodes: conf.as_ref().map(CorosyncConf::nodes),
+        is_standalone: members.is_some() && !node.exists(SHARED_CONF) && !node.exists(LOCAL_CONF),
+        members,
+    }
+}
+
+/// Waits until the cluster is healthy, and adds the checks that run only once.
+fn validate(node: &Node, args: &Args, expected: &Expected, steps: &mut Steps) -> anyhow::Result<WaitResult> {
     let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let stable_for = Duration::from_secs(args.stable_for);
-    let timeout = args.timeout;
-    let headline = args.headline.take().map(|line| format!("{line}\n")).unwrap_or_default();
-    let expected = Expected { is_read_only: check_mode, ..args.into() };
-    let ignored_ids = check::ignored_ids(&expected.ignore);
-    let selection = Selection { ignore: &ignored_ids, ..expected.selection() };
-    selection.ensure_known(&[&validate::checks(), causes::CHECKS].concat())?;
-    let mut run_checks = || {
+    let mut wait = || {
         let mut result = steps.attempt(node, "wait for all checks to pass", || {
-            validate::wait_until_healthy(node, &expected, stable_for, deadline)
+            validate::wait_until_healthy(node, expected, Duration::from_secs(args.stable_for), deadline)
         })?;
-        validate::add_peers(node, &expected, &mut result.inspection, deadline);
+        validate::add_peers(node, expected, &mut result.inspection, deadline);
         anyhow::Ok(result)
     };
-    let test_storages = || validate::test_storages(node, &expected);
+    let test_storages = || validate::test_storages(node, expected);
     let (storages, result) =
-        if checks_storages { node.join(test_storages, run_checks) } else { (None, run_checks()) };
-    let WaitResult { mut inspection, attempts, is_unverified } = result?;
+        if args.check_storages { node.join(test_storages, wait) } else { (None, wait()) };
+    let mut result = result?;
+    let inspection = &mut result.inspection;
     // /etc/pve may have been mounted in the meantime.
-    if checks_storages && let Some(states) = storages.or_else(test_storages) {
-        validate::add_storages(node, &expected, &mut inspection, states);
+    if args.check_storages
+        && let Some(states) = storages.or_else(test_storages)
+    {
+        validate::add_storages(node, expected, inspection, states);
     }
-    if checks_backups {
-        validate::add_backups(node, &expected, &mut inspection);
-        validate::add_replication(node, &expected, &mut inspection);
-        validate::add_capacity(node, &mut inspection, QUERY_TIMEOUT);
+    if args.check_backups {
+        validate::add_backups(node, expected, inspection);
+        validate::add_replication(node, expected, inspection);
+        validate::add_capacity(node, inspection, QUERY_TIMEOUT);
     }
-    inspection.accept_findings(&expected);
-
-    let fatal = fatal_lines(&inspection.checks);
-    if is_report_only {
+    inspection.accept_findings(expected);
+    if args.report_only {
         add_latencies(node, &mut inspection.facts, QUERY_TIMEOUT);
-    } else {
-        steps.warnings = unaccepted_warning_lines(&inspection.checks);
     }
-    let ok = fatal.is_empty() && !is_unverified;
-    if !unjoined.is_empty() {
-        steps.warnings.push(format!("check mode: the cluster does not include {} yet", unjoined.join(", ")));
-    }
-    let is_complete = ok && unjoined.is_empty();
-    let (cluster, own_name, elapsed) = (&expected.cluster_name, &inspection.facts.node, steps.elapsed(node));
-    let unverified_msg = format!(
-        "cluster {cluster:?} is currently healthy, but did not stay healthy for {} s within the timeout of {timeout} \
-         s (seen from {own_name:?}, {attempts} attempts): check for flapping links or members with \"journalctl -u \
-         corosync\", or increase the timeout",
-        stable_for.as_secs()
-    );
-    let failed_msg = format!(
-        "cluster {cluster:?} is not healthy as seen from {own_name:?} after {attempts} attempts in {elapsed:.0} s (timeout \
-         {timeout} s): {} of {} checks failed\n{}",
-        fatal.len(),
-        inspection.checks.len(),
-        fatal.join("\n")
-    );
-    let msg = match (ok, is_unverified) {
-        (true, _) => summary(&inspection),
-        // The node is in no cluster, and none was specified.
-        (false, _) if is_report_only && cluster.is_empty() => fatal.join("\n"),
-        (false, true) => unverified_msg,
-        (false, false) => failed_msg,
-    };
-    let Inspection { view, checks, facts, .. } = inspection;
-    let output = Output {
-        view,
-        checks,
-        ok: is_complete,
-        info: is_report_only.then_some(facts),
-        attempts,
-        looks: attempts,
-    };
-    let result = match ok || is_report_only {
-        true => Ok(Outcome::unchanged(msg).returning(output)),
-        false => Err(Failure::new(format!("{headline}{msg}")).returning(output)),
-    };
-    steps.finish(node, result)
+    Ok(result)
 }
 
 /// Validates the elements of the option `views`. They are declared as raw so that an element can be null.
@@ -161,26 +108,6 @@ fn validate_views(views: &Value) -> Result<(), Failure<Output>> {
             index + 1
         ))),
     }
-}
-
-fn not_validated() -> Outcome<Output> {
-    let text = "check mode: this node is not in a cluster yet, so nothing was validated";
-    Outcome { shared: Some(Timing::default()), ..Outcome::unchanged(text) }
-        .returning(Output::default())
-        .warn(text)
-}
-
-fn summary(inspection: &Inspection) -> String {
-    let passed = inspection.checks.iter().filter(|check| check.status == Status::Passed).count();
-    let (cluster, members) =
-        inspection.view.as_ref().map(|view| (view.cluster.as_str(), view.members.len())).unwrap_or_default();
-    let conf_nodes = inspection.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let all_online = conf_nodes.into_iter().all(|node| node.online == Some(true));
-    let online = if all_online { "all online" } else { "but not all nodes are online" };
-    format!(
-        "cluster {cluster:?} has {members} members, {online}: {passed} checks passed on {:?}",
-        inspection.facts.node
-    )
 }
 
 #[cfg(test)]

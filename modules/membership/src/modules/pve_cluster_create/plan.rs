@@ -1,4 +1,4 @@
-//! Plans the creation of a cluster from the node's facts. Performs no I/O.
+//! Plans the creation of a cluster and the join tokens from the node's facts. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -7,50 +7,77 @@ use formats::facts::{ClusterState, NodeFacts};
 use module_support::session::links_or_default;
 use tools::packages;
 
+use super::joiners::{self, Joiner};
 use super::spec::Args;
+use super::tokens::Issuer;
 use crate::create::{self, Request};
 use crate::join::check;
 
-/// The action to take on this node.
-pub(super) enum Plan {
+/// What the module does on this node.
+pub(super) struct Plan {
+    pub(super) cluster: ClusterPlan,
+    /// The nodes that get a token.
+    pub(super) joiners: Vec<Joiner>,
+    /// What differs from the arguments and is left as it is.
+    pub(super) warnings: Vec<String>,
+}
+
+/// What happens to the cluster itself.
+pub(super) enum ClusterPlan {
     /// The cluster already exists.
-    AlreadyExists {
-        /// The settings that differ from the arguments. They are not changed.
-        differences: Vec<String>,
-    },
+    Exists,
     /// The cluster must be created.
     Create {
         /// The operation that creates it.
         request: Request,
         /// The corosync.conf that the operation will produce.
-        preview: String,
+        conf: String,
     },
 }
 
-/// Returns the plan, or every reason why the cluster cannot be created.
-pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> {
+/// Every reason why nothing may be changed.
+pub(super) struct Refusal {
+    pub(super) summary: String,
+    pub(super) problems: Vec<String>,
+}
+
+pub(super) fn plan(facts: &NodeFacts, issuer: &Issuer, args: &Args) -> Result<Plan, Refusal> {
     let links = links_or_default(args.links.clone(), facts);
+    let warnings = differences(facts, args, &links);
+    let cluster = plan_cluster(facts, args, links).map_err(|problems| Refusal {
+        summary: format!("node {:?} cannot create cluster {:?}", facts.node, args.cluster_name),
+        problems,
+    })?;
+    let joiners = joiners::plan(facts, issuer, args).map_err(|problems| Refusal {
+        summary: format!("cannot form cluster {:?}", args.cluster_name),
+        problems,
+    })?;
+    Ok(Plan { cluster, joiners, warnings })
+}
+
+fn plan_cluster(facts: &NodeFacts, args: &Args, links: Vec<LinkAddress>) -> Result<ClusterPlan, Vec<String>> {
     match &facts.cluster {
-        Some(cluster) if cluster.name != args.cluster_name => {
-            return Err(vec![format!(
-                "this node is a member of another cluster, {:?}: run pve_cluster_reset first if it should leave that \
-                 cluster",
-                cluster.name
-            )]);
-        }
-        Some(_) if facts.state == ClusterState::Member => {
-            return Ok(Plan::AlreadyExists { differences: differences(facts, args, &links) });
-        }
-        Some(cluster) => {
-            return Err(vec![format!(
-                "this node is already in cluster {:?} but has no quorum: {}run sddc.pve.recover, which also cleans up \
-                 after an interrupted join",
-                cluster.name,
-                if cluster.nodes.len() > 1 { "bring the other nodes online, or " } else { "" }
-            )]);
-        }
-        None => {}
+        None => plan_creation(facts, args, links),
+        Some(cluster) if cluster.name != args.cluster_name => Err(vec![format!(
+            "this node is a member of another cluster, {:?}: run pve_cluster_reset first if it should leave that \
+             cluster",
+            cluster.name
+        )]),
+        Some(_) if facts.state == ClusterState::Member => Ok(ClusterPlan::Exists),
+        Some(cluster) => Err(vec![format!(
+            "this node is already in cluster {:?} but has no quorum: {}run sddc.pve.recover, which also cleans up \
+             after an interrupted join",
+            cluster.name,
+            if cluster.nodes.len() > 1 { "bring the other nodes online, or " } else { "" }
+        )]),
     }
+}
+
+fn plan_creation(
+    facts: &NodeFacts,
+    args: &Args,
+    links: Vec<LinkAddress>,
+) -> Result<ClusterPlan, Vec<String>> {
     let mut problems: Vec<String> = create::name_problem(&args.cluster_name).into_iter().collect();
     problems.extend(check::node_problems(facts, &links, true));
     if args.votes == 0 {
@@ -69,8 +96,8 @@ pub(super) fn plan(facts: &NodeFacts, args: &Args) -> Result<Plan, Vec<String>> 
         votes: args.votes,
         token_coefficient: args.token_coefficient,
     };
-    let preview = preview(&request, packages::token_coefficient(facts.version.as_ref()));
-    Ok(Plan::Create { request, preview })
+    let conf = preview(&request, packages::token_coefficient(facts.version.as_ref()));
+    Ok(ClusterPlan::Create { request, conf })
 }
 
 fn preview(request: &Request, token_coefficient: Option<u32>) -> String {

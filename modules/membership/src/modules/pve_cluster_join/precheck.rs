@@ -10,6 +10,7 @@ use host::{Deadline, Node, SecretString};
 use module_support::session::Session;
 use tools::api::Peer;
 
+use super::report;
 use super::spec::{Args, Method, Output};
 use crate::admission::NewNode;
 use crate::credential::client::{self, Refused, SshAccess};
@@ -17,53 +18,124 @@ use crate::credential::protocol::PeerRequest;
 use crate::credential::seal::JoinData;
 use crate::credential::token::Token;
 use crate::credential::{self, Kind};
+use crate::guests::{GuestImport, Scope};
 use crate::join::{self, ApiSecret, JoinMethod, SshJoin, TokenJoin, check};
+use crate::local_config::{self, References, Settings};
 use crate::newer_release;
 
-/// What the pre-checks found out about the cluster.
-#[derive(Default)]
-pub(super) struct Preview {
-    /// The corosync.conf that this node will use, if the join data contains it.
-    pub(super) corosync_conf: Option<String>,
+/// A join that has passed its pre-checks.
+pub(super) struct Change {
+    /// The method and its parameters, or a description of what the arguments lack. A preview can do without them, because
+    /// the task that issues join data and credentials does not return them in check mode.
+    pub(super) method: Result<JoinMethod, String>,
+    pub(super) links: Vec<LinkAddress>,
     /// Number of nodes in the cluster before the join.
     pub(super) nodes_before: usize,
+    pub(super) effects: Effects,
 }
 
-/// The parameters of the chosen method, and what is known about the cluster. In check mode the join data or credential
-/// may be absent, and the parameters are then `None`.
-type Checked = Result<(Option<JoinMethod>, Preview), Failure<Output>>;
+/// What a join does to the node.
+#[derive(Default)]
+pub(super) struct Effects {
+    /// Whether only the last steps of an earlier join remain.
+    pub(super) is_already_member: bool,
+    /// The corosync.conf that this node will use, if the join data contains it.
+    pub(super) corosync_conf: Option<String>,
+    /// What is imported with the node's guests.
+    pub(super) import: GuestImport,
+    /// The node's own settings that the cluster's replace.
+    pub(super) lost_settings: Settings,
+    pub(super) references: References,
+}
+
+impl Change {
+    /// Describes the completion of an interrupted join, which needs no pre-checks.
+    pub(super) fn finish(links: Vec<LinkAddress>) -> Self {
+        let effects = Effects { is_already_member: true, ..Effects::default() };
+        Self { method: Ok(JoinMethod::Finish), links, nodes_before: 0, effects }
+    }
+}
+
+/// What the pre-checks of one method have established.
+struct Access {
+    method: Result<JoinMethod, String>,
+    corosync_conf: Option<String>,
+    nodes_before: usize,
+}
+
+type Checked = Result<Access, Failure<Output>>;
+
+fn passed(method: JoinMethod, nodes_before: usize) -> Checked {
+    Ok(Access { method: Ok(method), corosync_conf: None, nodes_before })
+}
+
+fn missing(problem: &str) -> Checked {
+    Ok(Access { method: Err(problem.to_owned()), corosync_conf: None, nodes_before: 0 })
+}
 
 /// Runs the pre-checks of the chosen method. If no links were specified, `links` is adapted to the cluster's links.
-pub(super) fn check(
+pub(super) fn run(
     session: &mut Session<'_, Output>,
-    check_mode: bool,
     args: &Args,
-    links: &mut Vec<LinkAddress>,
-    summary: &str,
-) -> Checked {
-    // Proxmox VE omits `quorum_votes` if it is 0, and corosync then assumes 1 (PVE/API2/ClusterConfig.pm, `addnode`).
-    if args.votes == Some(0) && matches!(args.method(), Method::Api | Method::Expect | Method::Ticket) {
-        let problem = "the option \"votes\" is 0, but the API of Proxmox VE would give this node one vote: use method=brokered";
-        return Err(session.refusal(summary, &[problem.to_owned()]));
-    }
-    let runs_pvecm = match args.method() {
-        Method::Api | Method::Expect | Method::Ticket => true,
-        Method::Ssh => args.ssh_user == "root",
-        Method::Brokered | Method::Token => false,
-    };
-    if let Some(problem) = newer_release::join_problem(&session.facts).filter(|_| !runs_pvecm) {
-        return Err(session.refusal(summary, &[problem]));
+    links: Vec<LinkAddress>,
+    check_mode: bool,
+) -> Result<Change, Failure<Output>> {
+    let node = session.node;
+    let import = guest_import(session, args)?;
+    if let Some(problem) = method_problem(&session.facts, args) {
+        return Err(report::refusal(session, args, &[problem]));
     }
     let selector = LinkSelector::new(session, args);
-    let (name, cluster) = (session.facts.node.clone(), args.cluster_name.as_str());
-    let mut precheck = Precheck { session, check_mode, args, links, summary, selector, name, cluster };
-    match args.method() {
+    let name = session.facts.node.clone();
+    let mut precheck =
+        Precheck { session, check_mode, args, links, selector, name, cluster: &args.cluster_name };
+    let Access { method, corosync_conf, nodes_before } = match args.method() {
         Method::Brokered => precheck.brokered(),
         Method::Api => precheck.password(ApiSecret::Password),
         Method::Expect => precheck.password(ApiSecret::InteractivePassword),
         Method::Ticket => precheck.ticket(),
         Method::Token => precheck.token(),
         Method::Ssh => precheck.ssh(),
+    }?;
+    let effects = Effects {
+        is_already_member: false,
+        corosync_conf,
+        lost_settings: import.not_imported(&local_config::settings_with_digests(node)?),
+        references: local_config::references(node)?,
+        import,
+    };
+    Ok(Change { method, links: precheck.links, nodes_before, effects })
+}
+
+/// Returns the reason why this node cannot use the chosen method, if there is one.
+fn method_problem(facts: &NodeFacts, args: &Args) -> Option<String> {
+    match args.method() {
+        // Proxmox VE omits `quorum_votes` if it is 0, and corosync then assumes 1 (PVE/API2/ClusterConfig.pm, `addnode`).
+        Method::Api | Method::Expect | Method::Ticket => (args.votes == Some(0)).then(|| {
+            "the option \"votes\" is 0, but the API of Proxmox VE would give this node one vote: use method=brokered"
+                .to_owned()
+        }),
+        Method::Ssh if args.ssh_user == "root" => None,
+        Method::Ssh | Method::Brokered | Method::Token => newer_release::join_problem(facts),
+    }
+}
+
+/// Determines what is imported with the node's guests. Fails if the node's own state prevents the import.
+fn guest_import(session: &mut Session<'_, Output>, args: &Args) -> Result<GuestImport, Failure<Output>> {
+    if !args.with_guests || session.facts.guests.is_empty() {
+        return Ok(GuestImport::default());
+    }
+    let name = session.facts.node.clone();
+    let mut import = session.inspect("determine what to import with the guests", |node| {
+        GuestImport::read(node, &name, Scope::Local)
+    })?;
+    if !matches!(args.method(), Method::Brokered) {
+        import.problems.push("guests can only be imported with method=brokered: use that method".to_owned());
+    }
+    if import.problems.is_empty() {
+        Ok(import)
+    } else {
+        Err(report::refusal(session, args, &import.problems))
     }
 }
 
@@ -72,8 +144,7 @@ struct Precheck<'a, 'n> {
     session: &'a mut Session<'n, Output>,
     check_mode: bool,
     args: &'a Args,
-    links: &'a mut Vec<LinkAddress>,
-    summary: &'a str,
+    links: Vec<LinkAddress>,
     selector: LinkSelector,
     /// The name of this node.
     name: String,
@@ -83,20 +154,20 @@ struct Precheck<'a, 'n> {
 impl Precheck<'_, '_> {
     fn brokered(&mut self) -> Checked {
         let Some(material) = self.args.join_data.clone().filter(|text| !text.is_empty()) else {
-            return self.missing(
+            return missing(
                 "there is nothing to join with: pass \"join_tokens\" from pve_cluster_create, or, for method=brokered, \
                  \"join_data\" from pve_cluster_member",
             );
         };
-        let preview = self.session.inspect("decrypt the join data", |node| {
+        self.session.inspect("decrypt the join data", |node| {
             let join_data = JoinData::open(node, &self.name, &material)?;
             let conf = CorosyncConf::parse(&join_data.corosync_conf)?;
-            self.selector.adapt(self.links, &conf.node(&self.name).unwrap_or_default().links);
-            check::validate_join_data(&join_data, self.cluster, self.links)?;
+            self.selector.adapt(&mut self.links, &conf.node(&self.name).unwrap_or_default().links);
+            check::validate_join_data(&join_data, self.cluster, &self.links)?;
             let nodes_before = conf.nodes().len().saturating_sub(1);
-            Ok(Preview { corosync_conf: Some(join_data.corosync_conf), nodes_before })
-        })?;
-        Ok((Some(JoinMethod::Brokered { material }), preview))
+            let method = Ok(JoinMethod::Brokered { material });
+            Ok(Access { method, corosync_conf: Some(join_data.corosync_conf), nodes_before })
+        })
     }
 
     /// Checks a join with root's password, which is either passed directly or encrypted in a credential for a single join.
@@ -106,14 +177,14 @@ impl Precheck<'_, '_> {
         }
         match self.decrypt(Kind::TemporaryPassword)? {
             Some(decrypted) => self.api_login(secret, decrypted.secret, Some(decrypted.id)),
-            None => self.missing("this method requires the option \"password\" or \"credential\""),
+            None => missing("this method requires the option \"password\" or \"credential\""),
         }
     }
 
     fn ticket(&mut self) -> Checked {
         match self.decrypt(Kind::Ticket)? {
             Some(ticket) => self.api_login(ApiSecret::Ticket, ticket.secret, Some(ticket.id)),
-            None => self.missing(
+            None => missing(
                 "method=ticket requires the option \"credential\": pass the credential returned by pve_join_credential",
             ),
         }
@@ -148,16 +219,15 @@ impl Precheck<'_, '_> {
             session.inspect("query the peer's cluster", |node| check::stable_cluster(node, &api))?;
         if self.check_mode && cluster.is_none() {
             // In a real run, an earlier task would have created the cluster.
-            session
-                .warnings
-                .push(format!("check mode: peer {address} is not in cluster {:?} yet", self.cluster));
-            return Ok((None, Preview::default()));
+            let problem = format!("peer {address} is not in cluster {:?} yet", self.cluster);
+            session.warnings.push(format!("check mode: {problem}"));
+            return missing(&problem);
         }
         let listed_nodes = cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
         if let Some(member) = listed_nodes.first() {
-            self.selector.adapt(self.links, &member.links);
+            self.selector.adapt(&mut self.links, &member.links);
         }
-        let new_node = NewNode { name: self.name.clone(), links: by_number(self.links), nodeid, votes };
+        let new_node = NewNode { name: self.name.clone(), links: by_number(&self.links), nodeid, votes };
         let readiness = session.inspect("check whether the cluster accepts this node", |_| {
             check::readiness(address, cluster.as_ref(), self.cluster, &new_node)
         })?;
@@ -167,14 +237,14 @@ impl Precheck<'_, '_> {
         }
         let method =
             JoinMethod::Api { secret, peer: address, fingerprint, credential, password, nodeid, votes };
-        Ok((Some(method), Preview { corosync_conf: None, nodes_before: listed_nodes.len() }))
+        passed(method, listed_nodes.len())
     }
 
     fn token(&mut self) -> Checked {
         let text = match (&self.args.join_tokens, self.args.token.clone()) {
             (Some(tokens), _) => {
                 let Some(encrypted) = tokens.get(&self.name).filter(|token| !token.is_empty()) else {
-                    return self.missing(
+                    return missing(
                         "\"join_tokens\" has no token for this node: make sure that pve_cluster_create gets its result \
                          in \"preflight_results\", and run the play again",
                     );
@@ -187,7 +257,7 @@ impl Precheck<'_, '_> {
             (_, given) => given,
         };
         let Some(text) = text else {
-            return self.missing(
+            return missing(
                 "method=token requires the option \"join_tokens\" from pve_cluster_create, or \"token\" or \
                  \"credential\" from pve_join_credential",
             );
@@ -195,16 +265,22 @@ impl Precheck<'_, '_> {
         let token = self.session.inspect("read the token", |_| Token::parse(&text))?;
         let problems = client::problems(self.session.node, &token, self.cluster, &self.name);
         if !problems.is_empty() {
-            return Err(self.session.refusal(self.summary, &problems));
+            return Err(report::refusal(self.session, self.args, &problems));
         }
         let (&Args { nodeid, votes, .. }, deadline) = (self.args, self.session.deadline());
         let nodes_before = self.session.inspect("check the token with a member", |node| {
-            let request = join::peer_request(node, &token, &self.name, self.links, self.check_mode)?;
+            let request = join::peer_request(node, &token, &self.name, &self.links, self.check_mode)?;
             let request = PeerRequest { nodeid, votes, ..request };
-            self.selector.query_member(node, &SshAccess::from_token(&token), request, self.links, deadline)
+            self.selector.query_member(
+                node,
+                &SshAccess::from_token(&token),
+                request,
+                &mut self.links,
+                deadline,
+            )
         })?;
         let method = JoinMethod::Token(TokenJoin { token: text, nodeid, votes });
-        Ok((Some(method), Preview { corosync_conf: None, nodes_before }))
+        passed(method, nodes_before)
     }
 
     fn ssh(&mut self) -> Checked {
@@ -224,7 +300,7 @@ impl Precheck<'_, '_> {
             _ => None,
         };
         let Some(key) = key else {
-            return self.missing(
+            return missing(
                 "method=ssh requires the option \"credential\" (from pve_join_credential type=ssh_key) if \
                  \"ssh_user\" is root, and the option \"ssh_key\" for any other user",
             );
@@ -233,10 +309,10 @@ impl Precheck<'_, '_> {
         let deadline = self.session.deadline();
         let nodes_before = self.session.inspect("check whether the member accepts this node", |node| {
             let request =
-                ssh_join.peer_request(node, self.cluster, &self.name, self.links, self.check_mode)?;
-            self.selector.query_member(node, &ssh_join.ssh_access()?, request, self.links, deadline)
+                ssh_join.peer_request(node, self.cluster, &self.name, &self.links, self.check_mode)?;
+            self.selector.query_member(node, &ssh_join.ssh_access()?, request, &mut self.links, deadline)
         })?;
-        Ok((Some(JoinMethod::Ssh(ssh_join)), Preview { corosync_conf: None, nodes_before }))
+        passed(JoinMethod::Ssh(ssh_join), nodes_before)
     }
 
     fn credential(&self) -> Option<String> {
@@ -249,15 +325,6 @@ impl Precheck<'_, '_> {
         self.session.inspect("decrypt the credential", |node| {
             credential::open(node, kind, self.cluster, &self.name, &encrypted).map(Some)
         })
-    }
-
-    /// Refuses a join that lacks its join data or credential. Check mode is exempt, because the task that issues them does
-    /// not return them in check mode.
-    fn missing(&mut self, problem: &str) -> Checked {
-        match self.check_mode {
-            true => Ok((None, Preview::default())),
-            false => Err(self.session.refusal(self.summary, &[problem.to_owned()])),
-        }
     }
 }
 
@@ -274,10 +341,11 @@ impl LinkSelector {
     /// replaced.
     fn adapt(&self, links: &mut Vec<LinkAddress>, member_links: &BTreeMap<u8, String>) -> bool {
         let facts = self.0.as_ref().filter(|_| !member_links.keys().eq(by_number(links).keys()));
-        facts
-            .and_then(|facts| check::matching_links(member_links, facts))
-            .map(|matching| *links = matching)
-            .is_some()
+        let Some(matching) = facts.and_then(|facts| check::matching_links(member_links, facts)) else {
+            return false;
+        };
+        *links = matching;
+        true
     }
 
     /// Asks a member whether it would admit this node, and returns the number of nodes in its node list.

@@ -86,10 +86,7 @@ fn revoke_leftovers(node: &Node, args: &Args, steps: &mut Steps) -> bool {
         is_any_revoked = true;
         let token_args = Args { r#type: token.kind(), node: token.node, ..args.clone() };
         record_completed(node, &token_args, steps, "revoke_token", std::slice::from_ref(&token.id));
-        steps.warnings.push(format!(
-            "revoked token {}, which was never delivered because the run that issued it was interrupted",
-            token.id
-        ));
+        steps.warnings.push(issue::leftover_message(&token.id));
     });
     if let Err(error) = result {
         steps.warnings.push(format!("cannot revoke a token left over from an interrupted run: {error:#}"));

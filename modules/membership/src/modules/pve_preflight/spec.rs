@@ -94,7 +94,7 @@ impl From<Args> for Requirements {
 }
 
 /// The module's result.
-#[derive(Default, Returns)]
+#[derive(Default, Deserialize, Returns)]
 #[result(shared = Timing)]
 pub struct Output {
     /// The result of every check.

@@ -2,6 +2,7 @@
 //! standalone node.
 
 use super::*;
+use crate::guests::staging;
 
 const VM: &str = "/etc/pve/nodes/pve2/qemu-server/200.conf";
 const FILES: [(&str, &str); 3] = [
