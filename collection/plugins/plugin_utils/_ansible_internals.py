@@ -103,6 +103,10 @@ class ModuleRunner(ActionBase):  # type: ignore[misc]
         """Return the task's `environment` as variable assignments for the shell."""
         return str(self._compute_environment_string())
 
+    def becomes_unprivileged(self) -> bool:
+        """Return whether `become` switches to a user who is neither an administrator nor the login user."""
+        return bool(self._is_become_unprivileged())
+
     def parsed_result(self, response: dict[str, Any]) -> dict[str, Any]:
         """Parse the module's output, and remove the fields that only the controller may set."""
         if remove_internal_keys is None:

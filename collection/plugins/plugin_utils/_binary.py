@@ -14,6 +14,7 @@ import functools
 import gzip
 import hashlib
 import re
+import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -46,9 +47,12 @@ NOT_STARTED = (126, 127)
 # A remote_tmp without variables or globs; group 1 is a leading ~ or ~user, which the shell must see unquoted.
 PLAIN_PATH = re.compile(r"(~[\w.-]*)?((?:/[\w.@%+=:,-]+)*)/?")
 
-# Sets $d to the cache directory. A per-user directory is used if the default one belongs to another user, as
-# happens with a shared remote_tmp or when root uses a user's home directory (sudo without -H).
-LOCATE = 'd={base}/sddc.pve-{digest}; if [ -e "$d" ] && [ ! -O "$d" ]; then d="$d-$(id -u)"; fi'
+# Sets $b to the parent of the caches, and $d to the cache directory. A per-user directory is used if the
+# default one belongs to another user, as happens with a shared remote_tmp or when root uses a user's home
+# directory (sudo without -H).
+LOCATE = '{set_base}; d="$b/sddc.pve-{digest}"; if [ -e "$d" ] && [ ! -O "$d" ]; then d="$d-$(id -u)"; fi'
+# Creates remote_tmp and its parents in the way that ansible-core does.
+CREATE_REMOTE_TMP = "umask 077; mkdir -p {path} && [ -w {path} ]"
 # Prints the size, modification time and mode of the cached copy. The time is derived from the content, so
 # stat alone detects a truncated or overwritten copy. A checksum would make every task 10% slower.
 STAT = '$(stat -c %s.%Y.%a "$d/pve" 2>/dev/null)'
@@ -67,7 +71,7 @@ RUN = (
 # including those of other controllers.
 UPLOAD = (
     LOCATE + '; refuse() {{ cat >/dev/null; echo "$1" >&2; exit {refused}; }}; '
-    '(umask 077; mkdir -p {base}) || refuse "cannot create "{base}; '
+    '(umask 077; mkdir -p "$b") || refuse "cannot create $b"; '
     'mkdir -p -m 700 "$d" || refuse "cannot create $d"; '
     '[ -O "$d" ] && [ ! -L "$d" ] && [ -d "$d" ] '
     '|| refuse "$d is not a directory owned by $(id -un): remove it, or set ansible_remote_tmp"; '
@@ -75,7 +79,8 @@ UPLOAD = (
     'if head -c {size} | gzip -d >"$t" && [ "$(sha256sum <"$t")" = "{checksum}  -" ] && chmod 700 "$t" '
     '&& touch -d @{time} "$t" && sync "$t" && mv -f "$t" "$d/pve"; then :; '
     'else rm -f "$t"; refuse "the binary uploaded to $d is incomplete or corrupt"; fi; '
-    "ls -dt {base}/sddc.pve-* 2>/dev/null | tail -n +{keep} | while read -r old; do "
+    'ls -dt "$b"/sddc.pve-* 2>/dev/null | grep -E "/sddc.pve-[0-9a-f]{{16}}(-[0-9]+)?$" '
+    "| tail -n +{keep} | while read -r old; do "
     'if [ "$old" != "$d" ] && [ -O "$old" ] && [ ! -L "$old" ]; then rm -rf "$old"; fi; done; '
     'find "$d" -name "pve.*" -cmin +60 -delete; '
     '{environment} "$d/pve" -'
@@ -207,8 +212,8 @@ class BinaryAction(ModuleRunner):
             directory = Path(__file__).parent / "_bin"
             raise AnsibleActionFail(f"{self.program} is missing from {directory}: reinstall the collection")
         configure_keepalive(self._connection)
-        base = self._cache_base()
-        data = None if base is None else self._run_cached_copy(base, task_vars)
+        remote_tmp = self._remote_tmp()
+        data = None if remote_tmp is None else self._run_cached_copy(remote_tmp, task_vars)
         if data is None:
             wrap_async = self._task.async_val and not self._connection.has_native_async
             data = self._execute_module(task_vars=task_vars, wrap_async=wrap_async)
@@ -226,8 +231,8 @@ class BinaryAction(ModuleRunner):
         if names := group_default_options(getattr(self._task, "module_defaults", None)):
             arguments["_ansible_defaults_of_groups"] = names
 
-    def _cache_base(self) -> str | None:
-        """Return the cache's parent directory, or None if ansible-core must run the module itself."""
+    def _remote_tmp(self) -> str | None:
+        """Return remote_tmp as a shell word, or None if ansible-core must run the module itself."""
         connection = self._connection
         can_use_cache = (
             not self._task.async_val
@@ -243,11 +248,36 @@ class BinaryAction(ModuleRunner):
             else None
         )
 
-    def _run_cached_copy(self, base: str, task_vars: dict[str, Any]) -> dict[str, Any] | None:
+    def _base_assignment(self, remote_tmp: str) -> str:
+        """Return the shell commands that set $b to the parent of the caches, which is usually remote_tmp.
+
+        A directory that the become user creates is closed to the login user. The become user therefore uses
+        the system's temporary directory if remote_tmp is neither writable nor in its own home directory, as
+        ansible-core does for an unprivileged user. Root may also create one outside all home directories.
+        """
+        home = remote_tmp.partition("/")[0]
+        if not self._connection.become or not (home or self.becomes_unprivileged()):
+            return f"b={remote_tmp}"
+        system_tmp = shlex.quote(self.get_shell_option("system_tmpdirs")[0])
+        is_in_own_home = f"[ -O {home} ]" if home else "false"
+        return f'b={remote_tmp}; {is_in_own_home} || [ -w "$b" ] || b={system_tmp}'
+
+    def _create_as_login_user(self, remote_tmp: str, host: str | None) -> None:
+        """Create remote_tmp before root does, because tasks such as copy write to it without `become`."""
+        if not self._connection.become or self.becomes_unprivileged():
+            return
+        if self._low_level_execute_command(CREATE_REMOTE_TMP.format(path=remote_tmp), sudoable=False)["rc"]:
+            display.warning(
+                f"on {host}, the login user cannot write to {self.get_shell_option('remote_tmp')}, so tasks "
+                "such as copy will fail. If sddc.pve 1.3.0 or earlier created this directory or its parents "
+                "as root, change their owner to the login user. Otherwise set ansible_remote_tmp"
+            )
+
+    def _run_cached_copy(self, remote_tmp: str, task_vars: dict[str, Any]) -> dict[str, Any] | None:
         """Run the cached copy, uploading it first if necessary. Return None if a terminal prevents this."""
         payload = self.encoded_arguments(task_vars)
         placeholders = {
-            "base": base,
+            "set_base": self._base_assignment(remote_tmp),
             "digest": digest(self.program),
             "environment": self.environment_prefix(),
         }
@@ -271,9 +301,9 @@ class BinaryAction(ModuleRunner):
                 keep=KEPT_CACHES + 1,
                 **placeholders,
             )
-            display.vv(
-                f"uploading the binary ({len(binary)} bytes)", host=task_vars.get("inventory_hostname")
-            )
+            host = self._task.delegate_to or task_vars.get("inventory_hostname")
+            self._create_as_login_user(remote_tmp, host)
+            display.vv(f"uploading the binary ({len(binary)} bytes)", host=host)
             response = self._low_level_execute_command(upload, in_data=binary + payload)
             self._check_started(response)
         return self.parsed_result(response)

@@ -103,6 +103,7 @@ pub fn every_cache_state(ctx: &ScenarioContext<'_>) -> Result<()> {
         }
     }
     cache_locations(ctx, node, &expected)?;
+    remote_tmp_with_become(ctx, node)?;
     concurrent_uploads(ctx, node)?;
     unsupported_architecture(ctx, node)
 }
@@ -132,6 +133,34 @@ fn cache_locations(ctx: &ScenarioContext<'_>, node: Node, expected: &Value) -> R
     let result = run_one(ctx, "full-kept", &task_with_remote_tmp("/small/ansible"))?;
     ensure_eq("result on a full disk with a cached binary", &normalise(expected), &normalise(&result))?;
     ctx.sh(node, "umount /small && rmdir /small").map(drop)
+}
+
+/// Verifies that `copy`, which writes to remote_tmp as the login user, works after a module has run with `become`.
+fn remote_tmp_with_become(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+    let missing = format!("{OTHER_TMP}/missing/tmp");
+    for (label, user, remote_tmp) in [
+        ("root-absolute", "root", missing.as_str()),
+        ("root-in-home", "root", "~alice/.ansible/tmp"),
+        ("unprivileged-absolute", "bob", missing.as_str()),
+        ("unprivileged-without-home", "nobody", "~/.ansible/tmp"),
+    ] {
+        let variables = json!({ "ansible_user": "alice", "ansible_remote_tmp": remote_tmp });
+        let plays = json!([{ "hosts": "pve1", "gather_facts": false, "vars": variables, "tasks": [
+            {
+                "sddc.pve.pve_preflight": { "cluster_name": "x", "only": ["cluster-name-valid"] },
+                "become": true,
+                "become_user": user,
+            },
+            { "ansible.builtin.copy": { "content": label, "dest": "/home/alice/copied", "mode": "0600" } },
+        ]}]);
+        let run = ctx.tasks_with_env(label, plays, &[], &[])?;
+        ctx.sh(
+            node,
+            &format!("rm -rf {OTHER_TMP} /var/tmp/sddc.pve-* /home/alice/.ansible /home/alice/copied"),
+        )?;
+        ensure!(run.is_success, "the playbook {label} failed: {}", run.messages());
+    }
+    Ok(())
 }
 
 /// Runs two controllers concurrently while the cache is empty.

@@ -14,7 +14,7 @@ from ansible.playbook.block import Block
 from ansible.playbook.play_context import PlayContext
 from ansible.playbook.task import Task
 from ansible.plugins.action import ActionBase
-from ansible.plugins.loader import callback_loader, connection_loader
+from ansible.plugins.loader import become_loader, callback_loader, connection_loader
 from ansible.template import Templar, trust_as_template
 from ansible.vars.hostvars import HostVars
 from ansible.vars.manager import VariableManager
@@ -100,6 +100,14 @@ def test_update_module_args_and_get_module_encoder(runner):
 def test_compute_environment_string(runner):
     runner._task.environment = [{"WORD": "two words"}]
     assert runner.environment_prefix() == "WORD='two words'"
+
+
+@pytest.mark.parametrize(("user", "is_unprivileged"), [("root", False), ("alice", False), ("bob", True)])
+def test_is_become_unprivileged(runner, ssh, user, is_unprivileged):
+    ssh.set_option("remote_user", "alice")
+    ssh.set_become_plugin(become_loader.get("sudo"))
+    ssh.become.set_options(direct={"become_user": user})
+    assert runner.becomes_unprivileged() == is_unprivileged
 
 
 def test_parse_returned_data_and_remove_internal_keys(runner):

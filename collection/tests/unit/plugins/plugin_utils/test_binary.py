@@ -6,6 +6,8 @@ import json
 import os
 import pty
 import subprocess
+import tempfile
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -22,20 +24,33 @@ printf '{"changed": false, "by": "%s", "word": "%s", "arguments": ' "$0" "$WORD"
 
 
 class Host:
-    """A fake user account that runs commands with its own home directory."""
+    """A fake user account that runs commands with its own home directory.
 
-    def __init__(self, home):
+    With `login`, it is the account that `become` switches to.
+    """
+
+    def __init__(self, home, user=None, login=None):
         self.home = home
+        self.user = user
+        self.login = login
         self.commands = []
         self.machine = None
 
-    def execute(self, cmd, in_data=None, **_options):
+    def execute(self, cmd, in_data=None, *, sudoable=True):
+        if self.login and not sudoable:
+            return self.login.execute(cmd, in_data)
         self.commands.append(cmd)
         if self.machine:
             cmd = f'uname() {{ [ "$1" = -m ] && echo {self.machine} || echo Linux; }}; {cmd}'
         environment = {"HOME": str(self.home), "PATH": os.environ["PATH"]}
         process = subprocess.run(
-            ["/bin/sh", "-c", cmd], input=in_data, capture_output=True, env=environment, check=False
+            ["/bin/sh", "-c", cmd],
+            input=in_data,
+            capture_output=True,
+            env=environment,
+            cwd="/",
+            user=self.user,
+            check=False,
         )
         return {
             "rc": process.returncode,
@@ -73,7 +88,14 @@ def action(host):
     return make_action(host)
 
 
-def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=None):
+@pytest.fixture
+def warnings(monkeypatch):
+    displayed = []
+    monkeypatch.setattr(_binary.display, "warning", displayed.append)
+    return displayed
+
+
+def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=None, system_tmp=None):
     class Action(_binary.BinaryAction):
         def __init__(self):
             self._templar = None
@@ -95,7 +117,7 @@ def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=Non
             self._used_interpreter = None
 
         def get_shell_option(self, option, default=None):
-            return remote_tmp
+            return {"remote_tmp": remote_tmp, "system_tmpdirs": [system_tmp]}[option]
 
         def _update_module_args(self, module_name, module_args, task_vars, **_options):
             module_args["_ansible_module_name"] = module_name
@@ -103,8 +125,8 @@ def make_action(host, remote_tmp="~/.ansible/tmp", environment="", arguments=Non
         def _compute_environment_string(self, raw_environment_out=None):
             return environment
 
-        def _low_level_execute_command(self, cmd, in_data=None, **_options):
-            return host.execute(cmd, in_data=in_data)
+        def _low_level_execute_command(self, cmd, in_data=None, **options):
+            return host.execute(cmd, in_data=in_data, **options)
 
         def _execute_module(self, **options):
             return {"fallback": options}
@@ -421,3 +443,96 @@ def test_unreachable_host_is_skipped_if_the_playbook_reports_it_later(host, acti
         action.run(task_vars={})
     with pytest.raises(AnsibleActionSkip, match="no route"):
         action.run(task_vars={"__pve_skips_unreachable": True})
+
+
+LOGIN, OTHER = 12345, 12346
+needs_root = pytest.mark.skipif(os.getuid() != 0, reason="only root can run commands as other users")
+
+
+@pytest.fixture
+def public():
+    """Return a directory like /tmp. Other users cannot reach pytest's own directories."""
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory).chmod(0o1777)
+        yield Path(directory)
+
+
+def home_of(user, public):
+    home = public / f"home-{user}"
+    home.mkdir(exist_ok=True)
+    os.chown(home, user, user)
+    return home
+
+
+def with_become(public, remote_tmp, user=0, home=None):
+    """Return a host and an action that logs in as LOGIN and becomes the user."""
+    host = Host(home or home_of(user, public), user, login=Host(home_of(LOGIN, public), LOGIN))
+    action = make_action(host, remote_tmp=str(remote_tmp), system_tmp=str(public))
+    action._connection.become = SimpleNamespace(pipelining=True)
+    action._is_become_unprivileged = lambda: user != 0
+    return host, action
+
+
+def login_can_create_a_task_directory(host, remote_tmp):
+    """Run the command with which ansible-core prepares a task such as copy."""
+    return host.login.execute(f"umask 77 && mkdir -p {remote_tmp} && mkdir {remote_tmp}/task")["rc"] == 0
+
+
+@needs_root
+@pytest.mark.parametrize("user", [0, OTHER], ids=["root", "unprivileged"])
+@pytest.mark.parametrize("keeps_home", [False, True], ids=["own home", "home of the login"])
+@pytest.mark.parametrize("remote_tmp", ["{}/tmp", "{}/missing/parents/tmp", "~/.ansible/tmp"])
+def test_become_leaves_remote_tmp_usable_for_the_login_user(public, remote_tmp, keeps_home, user, warnings):
+    remote_tmp = remote_tmp.format(public)
+    host, action = with_become(public, remote_tmp, user, home_of(LOGIN, public) if keeps_home else None)
+    cached = Path(action.run(task_vars={})["by"])
+    assert login_can_create_a_task_directory(host, remote_tmp)
+    assert (cached.stat().st_uid, cached.parent.stat().st_uid, warnings) == (user, user, [])
+    host.commands.clear()
+    host.login.commands.clear()
+    assert action.run(task_vars={})["by"] == str(cached)
+    assert (len(host.commands), host.login.commands) == (1, [])
+
+
+@needs_root
+def test_root_creates_a_remote_tmp_that_the_login_user_cannot(public):
+    remote_tmp = home_of(0, public) / "tmp"
+    _, action = with_become(public, remote_tmp)
+    assert action.run(task_vars={})["by"].startswith(f"{remote_tmp}/")
+
+
+@needs_root
+def test_root_creates_nothing_in_the_home_directory_of_a_third_user(public):
+    home = home_of(OTHER, public)
+    _, action = with_become(public, "~/tmp", home=home)
+    assert Path(action.run(task_vars={})["by"]).parents[1] == public
+    assert not list(home.iterdir())
+
+
+@needs_root
+def test_remote_tmp_that_an_earlier_release_created_as_root_is_reported(public, warnings):
+    (public / "tmp").mkdir(mode=0o700)
+    _, action = with_become(public, public / "tmp")
+    assert action.run(task_vars={"inventory_hostname": "pve1"})["arguments"]
+    [warning] = warnings
+    assert f"on pve1, the login user cannot write to {public}/tmp" in warning
+
+
+@needs_root
+@pytest.mark.parametrize(
+    ("remote_tmp", "mode", "parent"),
+    [("{}/tmp", 0o700, "."), ("{}/tmp", 0o1777, "tmp"), ("~/tmp", 0o700, f"home-{OTHER}/tmp")],
+)
+def test_unprivileged_user_caches_in_remote_tmp_only_if_it_may_write_there(public, remote_tmp, mode, parent):
+    (public / "tmp").mkdir()
+    (public / "tmp").chmod(mode)
+    _, action = with_become(public, remote_tmp.format(public), OTHER)
+    assert Path(action.run(task_vars={})["by"]).parents[1] == public / parent
+
+
+def test_only_caches_are_pruned_from_a_shared_directory(host, tmp_path):
+    names = [f"sddc.pve-1.{minor}.0.tar.gz" for minor in range(6)]
+    for name in names:
+        (tmp_path / name).touch()
+    make_action(host, remote_tmp=str(tmp_path)).run(task_vars={})
+    assert sorted(path.name for path in tmp_path.glob("*.tar.gz")) == names
