@@ -16,7 +16,13 @@ from typing import TYPE_CHECKING, Any
 from ansible import context
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible_collections.sddc.pve.plugins.plugin_utils import _ignore, _inventory, _settings, _summary
+from ansible_collections.sddc.pve.plugins.plugin_utils import (
+    _ignore,
+    _inventory,
+    _library,
+    _settings,
+    _summary,
+)
 from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import untemplated_variables
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction, display
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
@@ -78,12 +84,19 @@ class ActionModule(BinaryAction):
     """Action plugin for pve_site."""
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Run the step, and rerun it over a new connection for as long as it requests one."""
+        """Run the step, on the controller or on the node."""
         args = self._task.args
         if args.get("step") == "check_inventory":
             return self._check_inventory(args.get("node_groups"), task_vars)
         if args.get("step") == "show_summary":
             return _summary.summarise(args.get("summary") or {}, self._task, task_vars)
+        if args.get("step") == "write_library":
+            return _library.write(**args["library"], check_mode=self._task.check_mode)
+        return self._run_on_node(task_vars)
+
+    def _run_on_node(self, task_vars: dict[str, Any]) -> dict[str, Any]:
+        """Run the step, and rerun it over a new connection for as long as it requests one."""
+        args = self._task.args
         args.update(RUN, host=task_vars["inventory_hostname"])
         if roles := args.get("roles"):
             args["variables"] = self._variables(roles, task_vars)

@@ -39,7 +39,7 @@ pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Mod
     let args: Args = invocation.args()?;
     let mut step = Step::new(&args, invocation, caller);
     let result = match args.step {
-        StepName::CheckInventory | StepName::ShowSummary => {
+        StepName::CheckInventory | StepName::ShowSummary | StepName::WriteLibrary => {
             Err(Failure::new("this step runs on the controller: call it through Ansible"))
         }
         StepName::InspectNode => inspect::inspect_node(node, &mut step),

@@ -44,6 +44,7 @@ pub(crate) enum StepName {
     CompareViews,
     SummariseRun,
     ShowSummary,
+    WriteLibrary,
 }
 
 /// The validated module arguments.
@@ -63,6 +64,9 @@ pub(crate) struct Args {
     /// the resulting state. C(next) and C(next_after_check) are the next step after a real run and after check mode.
     /// C(stopped) is set by a role whose rolling step has failed, because the playbook's own summary does not run then.
     pub summary: Option<Map<String, Value>>,
+    /// For the V(write_library) step, the C(directory) on the controller, the C(modules) to write to it, and the
+    /// names that are C(available) in this release.
+    pub library: Option<Map<String, Value>>,
     /// The RV(full_plan) of the latest plan, or this host's entry in RV(plan_by_host).
     #[option(kind = Dict)]
     pub plan: Option<Plan>,

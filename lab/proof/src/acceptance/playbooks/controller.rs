@@ -28,8 +28,10 @@ pub(super) fn library(context: &StageContext<'_>) -> Result<()> {
     let run = play(context)?.args(["-e", "pve_modules=pve_cluster_info"]).succeed()?;
     context.ensure_summary_of_changes(&run, "pve_cluster_info")?;
     let node = context.nodes[2];
-    let module = context.home().join("library/pve_cluster_info");
-    lab_nodes::engine::client(["cp"]).arg(module).arg(format!("{}:/root/", node.container())).read()?;
+    // Unlike scp, the container engine would copy the link instead of its target.
+    let module = context.home().join("library/pve_cluster_info").canonicalize()?;
+    let destination = format!("{}:/root/pve_cluster_info", node.container());
+    lab_nodes::engine::client(["cp"]).arg(module).arg(destination).read()?;
     let command =
         "cd /root; echo '{}' >arguments; ./pve_cluster_info arguments && rm pve_cluster_info arguments";
     context.ensure_prints(node, command, "\"standalone\"")
