@@ -60,8 +60,9 @@ def collect_results(
     common = None
     for host in hosts:
         host_vars = untemplated_variables(variables, host)
-        results = [host_vars.get(name, {}) for name in names]
-        results = [result for result in results if result.get("failed")] or results
+        # The large fields of a failure may be templates: see `hide_large_fields`.
+        failures = [variables[host][name] for name in names if host_vars.get(name, {}).get("failed")]
+        results = failures or [host_vars.get(name, {}) for name in names]
         fields = {key: result[key] for result in results for key in RESULT_FIELDS if key in result}
         if view := fields.get("view"):
             common = common or view

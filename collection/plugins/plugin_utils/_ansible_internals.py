@@ -52,6 +52,12 @@ def enclosing_blocks(task: Any) -> Iterator[Any]:
         yield task
 
 
+def has_register_projection(task: Any) -> bool:
+    """Return whether `register` has an expression. Since ansible-core 2.21, a plain name is stored as one."""
+    expressions = task.register.values() if isinstance(task.register, dict) else []
+    return any(expression != "_task.polymorphic_result" for expression in expressions)
+
+
 def configuration_name(plugin: Any) -> str:
     """Return the name under which a plugin's settings are stored, which may differ from its public name."""
     return str(plugin._load_name)

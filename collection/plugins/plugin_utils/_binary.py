@@ -28,7 +28,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import
 )
 from ansible_collections.sddc.pve.plugins.plugin_utils._controller import controller_environment
 from ansible_collections.sddc.pve.plugins.plugin_utils._masking import save_messages
-from ansible_collections.sddc.pve.plugins.plugin_utils._screen import drop_large_fields, show, warn
+from ansible_collections.sddc.pve.plugins.plugin_utils._screen import hide_large_fields, show, warn
 from ansible_collections.sddc.pve.plugins.plugin_utils._settings import check_role
 from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import ensure_lockstep, supports_stdin
 from ansible_collections.sddc.pve.plugins.plugin_utils._summary import record
@@ -204,7 +204,7 @@ class BinaryAction(ModuleRunner):
         record(result, self._task, task_vars)
         save_messages(result, self._task)
         warn(result)
-        return drop_large_fields(show(result, self._task), self._task)
+        return show(hide_large_fields(result, self._task), self._task)
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module and return its result, using the cached copy whenever possible."""

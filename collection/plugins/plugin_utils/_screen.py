@@ -14,16 +14,19 @@ import enum
 import functools
 import hashlib
 import json
+import tempfile
 from pathlib import Path
 from typing import Any
 
 from ansible import constants, context
 from ansible.plugins.loader import callback_loader
+from ansible.template import trust_as_template
 from ansible.utils.display import Display
 from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import (
     DisplayedError,
     configuration_name,
     enclosing_blocks,
+    has_register_projection,
     task_id,
 )
 
@@ -33,6 +36,8 @@ display = Display()
 HUMAN_READABLE_CALLBACKS = frozenset({"default", "minimal", "oneline"})
 # The callback of ansible-runner and AWX. It derives from the stdout callback that would otherwise be used.
 RUNNER_CALLBACK = "awx_display"
+# The collection's callback, which displays a failure without its fields.
+OWN_CALLBACK = "sddc.pve.default"
 # Additional callbacks that do not read results.
 TIMING_CALLBACKS = frozenset({"timer", "profile_tasks", "profile_roles"})
 # The size, in characters, above which a field drowns out the message next to it.
@@ -102,8 +107,11 @@ def warn(result: dict[str, Any]) -> None:
             contextvars.Context().run(display.warning, warning)
 
 
-def drop_large_fields(result: dict[str, Any], task: Any) -> dict[str, Any]:
-    """Remove large lists and mappings from a failed result if they would only clutter the output."""
+def hide_large_fields(result: dict[str, Any], task: Any) -> dict[str, Any]:
+    """Keep the large lists and mappings of a failed result out of the output, which they would only clutter.
+
+    They are removed if nothing can read them, and otherwise replaced by references.
+    """
     if not result.get("failed"):
         return result
     large = [
@@ -111,15 +119,52 @@ def drop_large_fields(result: dict[str, Any], task: Any) -> dict[str, Any]:
         for name, value in result.items()
         if name not in CORE_FIELDS and isinstance(value, (list, dict)) and len(str(value)) > LARGE_FIELD_SIZE
     ]
-    if not large or is_read_by_play(task) or is_read_outside_play():
+    if not large:
         return result
+    needs_values = is_read_by_play(task) and (is_read_by_task(task) or not prints_fields(task))
+    if needs_values or is_read_outside_play():
+        return result
+    if is_read_by_play(task):
+        return {**result, **{name: reference_to(result[name]) for name in large}}
     kept = {name: value for name, value in result.items() if name not in large}
     return {**kept, "not_shown": f"{', '.join(large)}: run with -v, or register the result"}
+
+
+def prints_fields(task: Any) -> bool:
+    """Return whether the fields of a failed result may be printed."""
+    is_own_callback = getattr(stdout_callback(), "CALLBACK_NAME", None) == OWN_CALLBACK
+    return not (is_own_callback or task.no_log or task.failed_when == [False])
+
+
+def reference_to(value: list[Any] | dict[str, Any]) -> Any:
+    """Store a value in Ansible's temporary directory for the run, and return a template that yields it.
+
+    A callback gets the same fields as `register`, but prints a template as it is, whereas the play evaluates
+    it on every use. A plugin that reads a failed result from its raw variables must template it too.
+    """
+    directory = constants.DEFAULT_LOCAL_TMP
+    if {"'", "\\"} & set(directory):
+        # The path could not be quoted in the template.
+        return value
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8", dir=directory, delete=False) as file:
+        json.dump(value, file)
+    comment = f"{{# {len(value)} entries: run with -v to see them #}}"
+    expression = f"lookup('ansible.builtin.file', '{file.name}') | ansible.builtin.from_json"
+    return trust_as_template(f"{comment}{{{{ {expression} }}}}")
 
 
 def is_read_by_play(task: Any) -> bool:
     """Return whether the play can access a failed task's result, through `register` or a rescue section."""
     return bool(task.register) or any(getattr(block, "rescue", None) for block in enclosing_blocks(task))
+
+
+def is_read_by_task(task: Any) -> bool:
+    """Return whether the task's own expressions, or its next loop item, can access its result.
+
+    Since ansible-core 2.21, they do not evaluate the templates in it.
+    """
+    has_condition = any(not isinstance(each, bool) for each in (*task.failed_when, *task.changed_when))
+    return has_condition or bool(task.until or task.loop or task.loop_with) or has_register_projection(task)
 
 
 def is_read_outside_play() -> bool:

@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+import scripted_nodes
 
 COLLECTION = Path(__file__).resolve().parents[2]
 REASONS = ["[guests] pve2 has guests: 100", '[quorum] 1 of 2 votes: see "corosync-quorumtool -s"']
@@ -252,9 +253,64 @@ def test_large_fields_are_dropped_only_if_nothing_can_read_them(screen):
     assert output.count("All assertions passed") == 2
 
 
+@pytest.mark.parametrize("settings", [{}, {"callback_result_format": "yaml"}])
+def test_large_fields_that_the_play_reads_are_complete_but_not_printed(screen, settings):
+    # A node's text must not be evaluated as a template.
+    checks = "[{'finding': 'bul' ~ 'ky {' ~ '{ 1 }} ü', 'about': none, 'count': 1}] * 99"
+    failure = {"failed": True, "msg": "not ready", "checks": f"{{{{ {checks} }}}}"}
+    tolerated = {"sddc.pve.pve_echo": failure, "ignore_errors": True}
+
+    def assert_complete(result):
+        return {"ansible.builtin.assert": {"that": f"{result}.checks == {checks}"}}
+
+    tasks = [
+        {**tolerated, "register": "plain", "changed_when": False},
+        assert_complete("plain"),
+        assert_complete("(['pve1'] | map('extract', hostvars, 'plain') | to_json | from_json)[0]"),
+        {**tolerated, "sddc.pve.pve_echo": {**failure, "shown": "the reason"}, "register": "with_text"},
+        assert_complete("with_text"),
+        {"block": [{"sddc.pve.pve_echo": failure}], "rescue": [assert_complete("ansible_failed_result")]},
+    ]
+    output = screen(tasks, playbook="own.yml", **settings)
+    assert output.count("All assertions passed") == 4, output
+    assert "bulky" not in output
+    assert output.count("99 entries: run with -v") == 3
+
+
+def test_conditions_of_a_task_read_its_large_fields(screen):
+    task = {**LARGE_FAILURE, "register": "own", "ignore_errors": True}
+    is_complete = "own.checks | length == 99"
+    tasks = [
+        {**task, "failed_when": f"not ({is_complete})"},
+        {**task, "changed_when": is_complete},
+        {**task, "until": is_complete, "delay": 0},
+        {**task, "loop": [1, 2], "when": f"item == 1 or {is_complete}"},
+    ]
+    output = screen(tasks, playbook="own.yml")
+    assert ("RETRYING" in output, "(item=2) => {" in output) == (False, True), output
+    assert "changed=1 " in output
+    assert "ignored=3" in output
+
+
 @pytest.mark.parametrize(
     ("arguments", "settings"),
     [(["-v"], {}), ([], {"callback_result_format": "json"}), ([], {"callbacks_enabled": "sddc.pve.archive"})],
 )
 def test_large_fields_are_kept_on_request_and_for_other_callbacks(screen, arguments, settings):
-    assert '"bulky"' in screen([LARGE_FAILURE], *arguments, playbook="own.yml", **settings)
+    tasks = [{**LARGE_FAILURE, "ignore_errors": True}, {**LARGE_FAILURE, "register": "registered"}]
+    assert screen(tasks, *arguments, playbook="own.yml", **settings).count('"bulky"') == 2 * 99
+
+
+def test_step_of_a_role_receives_the_large_fields_of_a_failure(tmp_path):
+    checks = [{"finding": "bulky"}] * 99
+    tasks = [
+        {"sddc.pve.pve_preflight": {}, "register": "checked", "ignore_errors": True},
+        {"sddc.pve.pve_site": {"step": "evaluate_checks", "results_from": ["checked"]}},
+    ]
+    plays = [{"hosts": "pve1", "gather_facts": False, "tasks": tasks}]
+    (scripted_nodes.install(tmp_path) / "playbooks/test.yml").write_text(json.dumps(plays))
+    results = {"pve_preflight": {"failed": True, "checks": checks}}
+    run = scripted_nodes.run(tmp_path, "test", results, STDOUT_CALLBACK="ansible.builtin.default")
+    assert "bulky" not in run.output
+    [received] = run.arguments("pve_site", "results")
+    assert json.loads(received["pve1"])["checks"] == checks

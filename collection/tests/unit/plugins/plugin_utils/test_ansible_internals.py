@@ -60,6 +60,15 @@ def test_task_parent():
     assert list(internals.enclosing_blocks(Task(block=inner))) == [inner, outer]
 
 
+def test_task_register():
+    task = Task()
+    task.register = "result"
+    task.validate()
+    assert not internals.has_register_projection(task)
+    task.register = {"found": "_task.result.checks"}
+    assert internals.has_register_projection(task)
+
+
 def test_plugin_load_name():
     name = internals.configuration_name(callback_loader.get("default", class_only=True))
     assert constants.config.get_configuration_definition("result_format", "callback", name)
