@@ -1,12 +1,13 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Adds the planned arguments and avoids duplicate output in the role `cluster`, but not in other plays."""
+"""Adds the planned arguments and avoids duplicate output in the role `cluster`, and detects retries."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import enclosing_blocks
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
 
@@ -18,6 +19,8 @@ class ActionModule(BinaryAction):
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module, deferring the reason for a failure to the task that reports the rollback."""
+        if self._task.args.get("join_tokens") and self._may_be_repeated():
+            self._task.args.setdefault("keep_token", True)
         if planned := task_vars.get("__pve_join_args"):
             # These come from a member, which must not set internal arguments or replace those of the task.
             for name, value in self._templar.template(planned).items():
@@ -29,3 +32,8 @@ class ActionModule(BinaryAction):
         if result.get("failed"):
             return {"cause": result.get("msg"), **result, "msg": DEFERRED_MESSAGE}
         return deduplicate_diffs(result, self._task, task_vars["inventory_hostname"])
+
+    def _may_be_repeated(self) -> bool:
+        """Return whether the play may try the join again with the same token."""
+        has_rescue = any(getattr(block, "rescue", None) for block in enclosing_blocks(self._task))
+        return bool(self._task.until or self._task.retries or has_rescue)

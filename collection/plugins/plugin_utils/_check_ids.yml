@@ -84,6 +84,7 @@ Cluster health:
   members-complete: true
   config-current: true
   links-connected: true
+  link-networks: true
   address-told: true
   pmxcfs-writable: true
   certificates: true

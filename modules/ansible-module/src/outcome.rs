@@ -138,6 +138,8 @@ impl<R: Returns> Outcome<R> {
 pub struct Failure<R: Returns> {
     /// The error message, which states what went wrong, where, and how to fix it.
     pub msg: String,
+    /// Whether the run made a change that remains.
+    pub changed: bool,
     /// The warnings to show to the user.
     pub warnings: Vec<String>,
     /// The module's own fields, or `None` if it returns none of them.
@@ -150,7 +152,7 @@ impl<R: Returns> Failure<R> {
     /// Creates a failure. The message should state what went wrong, where, and how to fix it.
     #[must_use]
     pub fn new(msg: impl Into<String>) -> Self {
-        Self { msg: msg.into(), warnings: Vec::new(), output: None, shared: None }
+        Self { msg: msg.into(), changed: false, warnings: Vec::new(), output: None, shared: None }
     }
 
     /// Sets the module's own fields.
@@ -210,7 +212,9 @@ impl Reply {
             }
             Err(failure) => {
                 let fields = failure.fields();
-                Reply { map: failed(failure.msg, fields), warnings: failure.warnings }
+                let mut map = failed(failure.msg, fields);
+                map.insert("changed".to_owned(), failure.changed.into());
+                Reply { map, warnings: failure.warnings }
             }
         }
     }

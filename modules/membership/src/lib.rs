@@ -12,6 +12,7 @@ pub mod guests;
 mod head_start;
 pub mod join;
 pub mod leave;
+pub mod link_networks;
 pub mod links;
 pub mod local_config;
 pub mod member_keys;

@@ -103,7 +103,8 @@ fn view_of(host: &str) -> Option<validation::Output> {
 }
 
 fn join_request(public_key: String) -> join::Output {
-    let join_request = Some(join::JoinRequest { name: String::new(), public_key, address: None });
+    let join_request =
+        Some(join::JoinRequest { name: String::new(), public_key, address: None, addresses: Vec::new() });
     join::Output { join_request, ..Default::default() }
 }
 

@@ -10,6 +10,8 @@
 
 - name: Encrypt the cluster's key for each node
   sddc.pve.pve_cluster_member:
+    # The members get their former links back, and the validation reports any that are crossed.
+    ignore: [link-networks]
     cluster_name: "{{ cluster_name }}"
     nodes: >-
       {{ (__pve_host_of | sddc.pve.collect(hostvars, '__pve_request.join_request.public_key', into=__pve_reinstate_plan.joins)).values() | list }}

@@ -143,7 +143,10 @@ impl Machine {
             .map(|node| {
                 let online =
                     u8::from(present.contains(&node.nodeid) && !self.without_pmxcfs.contains(&node.name));
-                let ip = node.links.values().next().cloned().unwrap_or_default();
+                let link = node.links.values().next().cloned().unwrap_or_default();
+                // pmxcfs announces the management address, even if corosync has a network of its own.
+                let is_dedicated = self.addresses.iter().skip(1).any(|own| own.address == link);
+                let ip = if is_dedicated { &self.addresses[0].address } else { &link };
                 format!(
                     "  {:?}: {{ \"id\": {}, \"online\": {online}, \"ip\": {ip:?}}}",
                     node.name, node.nodeid

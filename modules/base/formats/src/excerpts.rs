@@ -52,3 +52,15 @@ excerpt! {
         forced_keys: BTreeMap<String, u32>,
     }
 }
+
+excerpt! {
+    /// The facts with which `pve_cluster_create` plans a node's join.
+    JoiningFacts {
+        node: String,
+        version: Option<PveVersion>,
+        addresses: Vec<Address>,
+        name_addresses: Vec<String>,
+        #[serde(deserialize_with = "crate::host_key::deserialize_valid")]
+        host_keys: Vec<HostKey>,
+    }
+}

@@ -82,12 +82,32 @@ impl<'a, R: Returns<Shared = SessionOutput>> Session<'a, R> {
         kind: &str,
         target: impl FnOnce(&str) -> String,
     ) -> Result<Self, Failure<R>> {
+        Self::begin_after(node, timeout, check_mode, kind, |timeout| {
+            operation::recover_previous(node, kind, &target(&names::own_name(node)?), timeout, check_mode)
+        })
+    }
+
+    /// Like [`Self::begin`], but leaves any other operation alone. Starting an operation still fails while that one is
+    /// unfinished.
+    pub fn begin_without_recovery(
+        node: &'a Node,
+        timeout: u64,
+        check_mode: bool,
+        kind: &str,
+    ) -> Result<Self, Failure<R>> {
+        Self::begin_after(node, timeout, check_mode, kind, |_| Ok(PreviousOperation::Clear))
+    }
+
+    fn begin_after(
+        node: &'a Node,
+        timeout: u64,
+        check_mode: bool,
+        kind: &str,
+        recover: impl FnOnce(Duration) -> anyhow::Result<PreviousOperation>,
+    ) -> Result<Self, Failure<R>> {
         let mut session = Self::follow_only(node, timeout);
-        let timeout = session.timeout;
         session.attempt = (!check_mode).then(|| Entry { operation: kind.to_owned(), ..Entry::default() });
-        let previous = names::ensure_root(node)
-            .and_then(|()| names::own_name(node))
-            .and_then(|name| operation::recover_previous(node, kind, &target(&name), timeout, check_mode));
+        let previous = names::ensure_root(node).and_then(|()| recover(session.timeout));
         match previous.map_err(|error| session.failure(error))? {
             PreviousOperation::Clear => {}
             PreviousOperation::Recovered(text) => session.warnings.push(text),

@@ -268,6 +268,14 @@ pub fn unfinished(node: &Node) -> anyhow::Result<Option<Journal>> {
     Ok(journals.pop().filter(Journal::is_rollback_incomplete))
 }
 
+/// Returns the journal of the operation whose process is running, if there is one.
+pub fn running(node: &Node) -> anyhow::Result<Option<Journal>> {
+    match unfinished(node)? {
+        Some(journal) if unit::is_alive(node)? => Ok(Some(journal)),
+        _ => Ok(None),
+    }
+}
+
 fn wait_for_completion(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Report> {
     let (mut current, mut remaining) = (Journal::load_existing(node, id)?, timeout);
     while current.state == State::Running {

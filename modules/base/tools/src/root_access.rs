@@ -54,8 +54,7 @@ pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
     for source in BTreeSet::from_iter(sources.iter().chain([&own_address])) {
         match sshd::settings(node, source, &own_address) {
             Ok(Some(settings)) => {
-                let configured = settings.key_files.iter().filter(|file| *file != "none");
-                patterns.extend(configured.map(|file| expand_tokens(file)));
+                patterns.extend(settings.root_key_files());
                 let command = settings.key_command.iter();
                 files.unverified.extend(
                     command.map(|command| {
@@ -217,7 +216,7 @@ fn read(node: &Node, path: &str) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Expands the tokens in an `AuthorizedKeysFile` value for root, and makes the path absolute (sshd_config(5), TOKENS).
-fn expand_tokens(file: &str) -> String {
+pub(crate) fn expand_tokens(file: &str) -> String {
     let expand = |part: &str| part.replace("%h", "/root").replace("%u", "root").replace("%U", "0");
     let path = Vec::from_iter(file.split("%%").map(expand)).join("%");
     if path.starts_with('/') { path } else { format!("/root/{path}") }

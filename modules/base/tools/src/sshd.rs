@@ -44,6 +44,8 @@ pub struct Settings {
     pub denied_users: Vec<String>,
     /// A setting that prevents root from forwarding a socket, which a migration needs to do.
     pub forwarding_restriction: Option<String>,
+    /// The output of `sshd -T`, for [`Settings::values`].
+    pub text: String,
 }
 
 /// Queries the settings that sshd applies to a root login from one address to another. Returns `None` if sshd is not
@@ -69,7 +71,7 @@ pub fn connection_spec(source: &str, destination: &str) -> String {
 
 /// Parses the output of `sshd -T`, which has one lower-case keyword per line.
 pub fn parse(text: &str) -> Settings {
-    let mut settings = Settings::default();
+    let mut settings = Settings { text: text.to_owned(), ..Settings::default() };
     for line in text.lines() {
         match line.split_once(' ') {
             Some(("authorizedkeysfile", files)) => {
@@ -108,6 +110,21 @@ fn users_in(text: &str) -> impl Iterator<Item = String> {
 }
 
 impl Settings {
+    /// Returns the values of any keyword, which is given in lower case.
+    pub fn values(&self, keyword: &str) -> Vec<&str> {
+        let lines = self.text.lines().filter_map(|line| line.strip_prefix(keyword)?.strip_prefix(' '));
+        lines.flat_map(str::split_whitespace).collect()
+    }
+
+    /// Returns the absolute paths of the key files that sshd reads for root.
+    pub fn root_key_files(&self) -> Vec<String> {
+        self.key_files
+            .iter()
+            .filter(|file| *file != "none")
+            .map(|file| root_access::expand_tokens(file))
+            .collect()
+    }
+
     /// Returns the setting, if any, that prevents root from logging in with any key (sshd_config(5)). A pattern in
     /// `AllowUsers` is assumed to match root.
     pub fn root_lockout(&self) -> Option<String> {

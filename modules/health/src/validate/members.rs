@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use formats::facts::NodeFacts;
+use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
 
-use super::{RECOVER, Subject};
+use super::{Expected, RECOVER, Subject};
 
 /// Explains why the node is not a member of the expected cluster.
 pub(super) fn not_in_cluster(facts: &NodeFacts, expected: &str) -> anyhow::Result<Finding> {
@@ -75,9 +75,16 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     report("offline", unexpectedly_offline, "power the nodes on; if they are running, run sddc.pve.recover");
     if let Some(names) = &subject.expected.nodes {
         let expected: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-        let missing = expected.difference(&configured_names).copied().collect();
-        report("missing from the node list", missing, "join them with sddc.pve.site");
-        let unexpected = configured_names.difference(&expected).copied().collect();
+        let missing: Vec<&str> = expected.difference(&configured_names).copied().collect();
+        let unexpected: Vec<&str> = configured_names.difference(&expected).copied().collect();
+        let remedy = if missing.len() == unexpected.len() {
+            "if these are the same nodes under other names, use the cluster's names or the nodes' addresses"
+        } else if missing.iter().any(|name| subject.expected.not_joining.iter().any(|other| other == name)) {
+            "correct the failure of these hosts earlier in the play, and run it again"
+        } else {
+            "join them with sddc.pve.site"
+        };
+        report("missing from the node list", missing, remedy);
         report("in the node list but not expected", unexpected, "add them to the inventory");
     }
     if let Some(count) = subject.expected.node_count.filter(|count| *count != configured_names.len()) {
@@ -104,6 +111,17 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         if problems.len() == 1 || affected_nodes.len() == 1 { affected_nodes } else { Vec::new() };
     let next_step = next_step.unwrap_or("join the missing nodes, or correct the expected number");
     Finding::failed_due_to(problems.join("; "), next_step, affected_nodes)
+}
+
+/// Returns whether all members are online, and no join will give the cluster the expected nodes: a missing node has
+/// dropped out of the play, or the cluster has as many nodes as expected, but under other names.
+pub(super) fn stays_incomplete(cluster: &ClusterConfig, expected: &Expected) -> bool {
+    let Some(names) = &expected.nodes else { return false };
+    let missing: Vec<&String> =
+        names.iter().filter(|name| cluster.nodes.iter().all(|node| node.name != **name)).collect();
+    let has_other_names = !missing.is_empty() && names.len() == cluster.nodes.len();
+    cluster.nodes.iter().all(|node| node.online == Some(true))
+        && (has_other_names || missing.iter().any(|name| expected.not_joining.contains(name)))
 }
 
 /// Checks that each link uses a local address and is connected to every other node.

@@ -7,6 +7,7 @@ mod certificates;
 mod corosync;
 mod former_members;
 mod ha;
+mod link_networks;
 mod members;
 mod migration;
 mod proxy;
@@ -44,6 +45,7 @@ const PEER_CHECKS: &[Check] = &[proxy::CHECK, migration::CHECK];
 /// repaired and started without these, so a failure is an error only in a report.
 const USABILITY_CHECKS: &[&str] = &[
     "quorum-majority",
+    "link-networks",
     "address-told",
     "guest-services",
     "sdn-loaded",
@@ -100,6 +102,8 @@ pub struct Expected {
     pub cluster_name: String,
     /// The names of all nodes. Defaults to the node list in corosync.conf.
     pub nodes: Option<Vec<String>>,
+    /// Nodes whose host has dropped out of the play, so that waiting for them to join is pointless.
+    pub not_joining: Vec<String>,
     /// Members that are known to be powered off.
     pub known_offline: Vec<String>,
     /// The expected number of nodes.
@@ -185,12 +189,19 @@ impl Inspection {
         }
     }
 
-    /// Returns whether retrying is pointless, because the node is in no cluster or because only views are missing. The
-    /// views were collected earlier and do not change.
-    fn is_final(&self) -> bool {
-        let fatal = || self.checks.iter().filter(|check| check.is_fatal());
-        (self.facts.cluster.is_none() && self.facts.problems.is_empty())
-            || (fatal().count() > 0 && fatal().all(|check| check.id == "views-complete"))
+    /// Returns whether retrying is pointless: the node is in no cluster, or only views or nodes are missing that will not
+    /// appear. The views were collected earlier and do not change.
+    fn is_final(&self, expected: &Expected) -> bool {
+        let Some(cluster) = &self.facts.cluster else { return self.facts.problems.is_empty() };
+        let is_permanent = |check: &Finding| {
+            check.id == "views-complete"
+                || check.id == "members-complete" && members::stays_incomplete(cluster, expected)
+        };
+        !self.is_healthy() && self.checks.iter().filter(|check| check.is_fatal()).all(is_permanent)
+    }
+
+    fn node_count(&self) -> usize {
+        self.facts.cluster.as_ref().map_or(0, |cluster| cluster.nodes.len())
     }
 }
 
@@ -348,6 +359,8 @@ pub struct WaitResult {
     pub attempts: u32,
     /// Whether the cluster was healthy at the deadline, but had not yet been healthy for the required time.
     pub is_unverified: bool,
+    /// Whether the deadline passed while nodes were joining: the cluster has gained a node during the wait.
+    pub was_growing: bool,
 }
 
 /// Polls until all checks pass and the members and links have been unchanged for `stable_for`, or until the deadline
@@ -364,6 +377,7 @@ pub fn wait_until_healthy(
     let (min_timeout, max_timeout) = (Duration::from_secs(5), Duration::from_secs(10));
     let (mut last_inspection, mut attempts, mut healthy_since) = (None::<Inspection>, 0, None);
     let mut may_pause = true;
+    let mut first_count = None;
     let wait_result = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
         let timeout = deadline.remaining(node).clamp(min_timeout, max_timeout);
         // A nonce written while the cluster was unhealthy may not have reached the other members.
@@ -373,6 +387,7 @@ pub fn wait_until_healthy(
             .and_then(|inspection| inspection.view?.nonce);
         let current = inspect_with_nonce(node, expected, timeout, earlier_nonce);
         attempts += 1;
+        first_count.get_or_insert(current.node_count());
         let is_healthy = current.is_healthy();
         let healthy_start =
             if is_healthy { *healthy_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
@@ -391,7 +406,7 @@ pub fn wait_until_healthy(
                     timeout,
                 )
         };
-        let is_done = current.is_final() || (is_healthy && is_stable());
+        let is_done = current.is_final(expected) || (is_healthy && is_stable());
         // Inspections put load on a node that has just joined, and are not needed while corosync records every change.
         // They pause only once, so that the polling can still establish stability if the log does not.
         if is_healthy
@@ -412,7 +427,9 @@ pub fn wait_until_healthy(
     match last_inspection {
         Some(inspection) => {
             let is_unverified = wait_result.is_err() && inspection.is_healthy();
-            Ok(WaitResult { inspection, attempts, is_unverified })
+            let was_growing = wait_result.is_err()
+                && first_count.is_some_and(|count| count > 0 && count < inspection.node_count());
+            Ok(WaitResult { inspection, attempts, is_unverified, was_growing })
         }
         // This happens only if the wait itself failed before the first inspection.
         None => wait_result

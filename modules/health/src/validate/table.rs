@@ -4,7 +4,9 @@
 use formats::check::Check;
 use formats::finding::Finding;
 
-use super::{Subject, agreement, certificates, corosync, former_members, members, services, system};
+use super::{
+    Subject, agreement, certificates, corosync, former_members, link_networks, members, services, system,
+};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -60,6 +62,13 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Every link uses an address of this node and is connected to every other node.",
         "Check the cables, switches and firewalls. `corosync-cfgtool -n` shows the state of each link.",
         members::links_connected,
+    ),
+    Check::error(
+        "link-networks",
+        "No link connects two different networks that this node is in, as crossed links do. A failure is an error in a \
+         report, and a warning otherwise. Two links in the same network are a warning, and routed links pass.",
+        "Run `links` with the network of each link, as the message shows.",
+        link_networks::link_networks,
     ),
     Check::error(
         "address-told",

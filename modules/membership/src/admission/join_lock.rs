@@ -8,7 +8,9 @@ use std::time::Duration;
 use formats::corosync_conf::SHARED_CONF;
 use formats::join_lock::JoinLock;
 use formats::pmxcfs::certificate_path;
-use host::{Cmd, Deadline, Node};
+use host::paths::RUNTIME_DIR;
+use host::{Cmd, Deadline, Lock, Node};
+use operation::Operation;
 use operation::journal::unix_seconds;
 
 use super::{MembershipState, NO_QUORUM};
@@ -19,6 +21,19 @@ const MAX_JOIN_DURATION: Duration = Duration::from_secs(240);
 /// Time allowed for quorum to become stable. A ring that has just gained a node may break up and form again, and pmxcfs
 /// learns about quorum later than corosync.
 pub(crate) const STABILISATION_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Takes the lock that a member holds while it admits a node with a token, or issues or revokes the tokens of a play. A
+/// write that coincides with the first admission would fail, because that costs the cluster its quorum.
+pub(crate) fn lock_admissions(node: &Node, deadline: Deadline) -> anyhow::Result<Lock> {
+    node.create_private_dir(RUNTIME_DIR)?;
+    node.lock("/run/sddc-pve/admitting.lock", deadline)
+}
+
+/// Whether this member is adding another node to the node list right now, or removing it after a failed join.
+pub(crate) fn is_admitting(node: &Node) -> anyhow::Result<bool> {
+    let kinds = [super::Request::KIND, crate::leave::withdrawal::Request::KIND];
+    Ok(operation::running(node)?.is_some_and(|journal| kinds.contains(&journal.kind.as_str())))
+}
 
 /// Runs `attempt`, and retries it for a short time if it fails for lack of quorum. A write that pmxcfs refuses counts
 /// as such a failure, because pmxcfs is read-only without quorum.

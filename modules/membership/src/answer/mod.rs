@@ -12,7 +12,6 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::corosync_conf::by_number;
 use formats::inventory::is_node_name;
-use host::paths::RUNTIME_DIR;
 use host::{Deadline, Node};
 use observe::gather::gather;
 use operation::audit::{self, Entry, Origin};
@@ -23,7 +22,7 @@ use crate::admission::join_lock::retry_until_quorate;
 use crate::admission::{self, Decision, NewNode};
 use crate::credential::protocol::{Action, PeerRequest, Reply};
 use crate::credential::registry::{self, RegisteredToken, TokenState};
-use crate::credential::unix_time;
+use crate::credential::{issue, unix_time};
 use crate::leave::withdrawal;
 use crate::reload;
 
@@ -33,7 +32,6 @@ pub const ADMIT: &str = "admit";
 /// Maximum size of a request in bytes. No valid request comes close to it.
 pub const MAX_REQUEST_SIZE: u64 = 64 << 10;
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(120);
-const ADMISSION_LOCK: &str = "/run/sddc-pve/admitting.lock";
 /// Maximum length of a DNS label (RFC 1035).
 const MAX_NAME_LENGTH: usize = 63;
 /// Highest link number that corosync supports (`corosync.conf(5)`).
@@ -66,6 +64,7 @@ pub fn respond_to_admin_request(node: &Node, request: &str) -> Reply {
             Action::Precheck => precheck(node, request),
             Action::Join => join(node, None, request),
             Action::Withdraw => withdraw(node, request, &ensure_same_requester),
+            Action::Revoke => anyhow::bail!("only a token can be revoked"),
         }
     })
 }
@@ -155,7 +154,26 @@ fn handle_token_request(node: &Node, id: &str, request: &PeerRequest) -> anyhow:
         }
         // Only the node that spent the token gets this far, and it can only withdraw itself.
         Action::Withdraw => withdraw(node, request, &|_, _| Ok(())),
+        Action::Revoke => revoke(node, &token, &request.node),
     }
+}
+
+/// Revokes a play's token at the request of its node, whose join has failed.
+fn revoke(node: &Node, token: &RegisteredToken, name: &str) -> anyhow::Result<Reply> {
+    let id = &token.id;
+    ensure!(token.recipient.is_some(), "token {id} can only be revoked by an administrator");
+    let _lock = lock_admissions(node)?;
+    let conf = observe::shared_conf(node)?.context("this member is not in a cluster")?;
+    ensure!(conf.node(name).is_none(), "the cluster still lists {name}, whose next join needs token {id}");
+    let membership = observe::membership_state::MembershipState::query(node, &conf)?;
+    let joining_nodes = admission::join_lock::other_joining_nodes(node, &membership, name)?;
+    ensure!(joining_nodes.is_empty(), Busy(format!("{} is joining", joining_nodes.join(", "))));
+    ensure!(membership.is_quorate, Busy("the cluster has no quorum".to_owned()));
+    issue::revoke(node, std::slice::from_ref(id))?;
+    let audited =
+        append_audit_entry(node, &token.cluster_name, "revoke_token", "token", Some(id.clone()), name);
+    let warnings = audited.err().map(|error| audit::not_audited_message(&error)).into_iter().collect();
+    Ok(Reply { ok: true, warnings, ..Reply::default() })
 }
 
 /// Looks up a token by its ID on this member.
@@ -181,13 +199,18 @@ fn precheck(node: &Node, request: &PeerRequest) -> anyhow::Result<Reply> {
             ensure!(decision.online.is_empty(), "node {:?} is already a member", request.node);
             Ok(())
         });
+    let mut links = conf.node(&names::own_name(node)?).map(|own_entry| own_entry.links).unwrap_or_default();
+    // The joining node may not know the names that the members use for their links.
+    for address in links.values_mut().filter(|address| address.parse::<std::net::IpAddr>().is_err()) {
+        if let Some(resolved) = names::resolve(node, address, Duration::from_secs(10))?.into_iter().next() {
+            *address = resolved;
+        }
+    }
     Ok(match outcome {
         Err(error) if !error.is::<Busy>() => {
-            let links =
-                conf.node(&names::own_name(node)?).map(|own_entry| own_entry.links).unwrap_or_default();
             Reply { error: Some(format!("{error:#}")), links, ..Reply::default() }
         }
-        _ => Reply { ok: true, nodes: conf.nodes().len(), ..Reply::default() },
+        _ => Reply { ok: true, nodes: conf.nodes().len(), links, ..Reply::default() },
     })
 }
 
@@ -267,16 +290,18 @@ pub(super) fn admit(
     spender: Option<(&RegisteredToken, &str)>,
 ) -> anyhow::Result<Admitted> {
     // The lock serialises concurrent requests, so later requests see the first request's node in the node list.
-    node.create_private_dir(RUNTIME_DIR)?;
-    let _lock = node
-        .lock(ADMISSION_LOCK, Deadline::after(node, ADMISSION_TIMEOUT))
-        .map_err(|error| Busy(format!("{error:#}")))?;
+    let _lock = lock_admissions(node)?;
     retry_until_quorate(node, || {
         admit_locked(node, cluster_name, new_node.clone(), requester_key, spender).map_err(|error| {
             // Another member may have admitted a node in the meantime.
             decide(node, &new_node).err().filter(|new_error| new_error.is::<Busy>()).unwrap_or(error)
         })
     })
+}
+
+fn lock_admissions(node: &Node) -> Result<host::Lock, Busy> {
+    admission::join_lock::lock_admissions(node, Deadline::after(node, ADMISSION_TIMEOUT))
+        .map_err(|error| Busy(format!("{error:#}")))
 }
 
 fn admit_locked(

@@ -188,8 +188,8 @@ fn send_to_member(
     match output.code {
         Some(SSH_FAILED) if message.contains("Permission denied") => {
             bail!(
-                "its sshd refuses the key, which has expired, has been used or revoked, or belongs to another \
-                 cluster"
+                "its sshd refuses the key without giving a reason: see whether sddc.pve.token still lists the token, and \
+                 read \"journalctl -u ssh\" on that member"
             )
         }
         Some(SSH_FAILED) if message.contains("Host key verification failed") => {

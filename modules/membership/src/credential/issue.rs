@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use formats::facts::HostKey;
+use formats::pmxcfs::certificate_path;
 use host::{Cmd, Node};
 use operation::Run;
+use operation::audit::Entry;
 use result_docs::Documented;
 use secrecy::{ExposeSecret, SecretString};
 use serde::Serialize;
@@ -13,9 +15,10 @@ use tools::{names, ssh_keys, sshd};
 
 use super::issuing::{self, PendingToken};
 use super::registry::{self, RegisteredToken, Spender, TokenState};
+use super::sshd_rules::{self, Login};
 use super::token::pin::Pin;
 use super::token::{Context, Member, Token};
-use super::{authorized_keys, unix_time};
+use super::{Kind, authorized_keys, unix_time};
 
 /// The first OpenSSH version that accepts an expiry time in UTC (OpenSSH 9.1 release notes).
 const MIN_OPENSSH_VERSION: (u32, u32) = (9, 1);
@@ -40,6 +43,8 @@ pub struct TokenOptions {
     pub for_pvecm: bool,
     /// Whether the token may be used even if the audit log cannot be written.
     pub is_audit_optional: bool,
+    /// See [`RegisteredToken::recipient`].
+    pub recipient: Option<String>,
 }
 
 /// A newly issued token. It counts as undelivered until [`Issued::mark_delivered`] is called.
@@ -91,7 +96,8 @@ pub struct TokenInfo {
 pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<String>> {
     let mut problems = Vec::new();
     let own_address = sshd::own_address(node);
-    let (mut refused, mut lockouts) = (Vec::new(), Vec::new());
+    let mut refused = Vec::new();
+    let mut lockouts = Vec::new();
     let sources = source_addresses(node, options, &own_address)?;
     for source in &sources {
         match sshd::settings(node, source, &own_address)? {
@@ -99,9 +105,13 @@ pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<Strin
                 return Ok(vec!["sshd is not installed on this member, but a token requires SSH".to_owned()]);
             }
             Some(settings) if settings.root_login == "no" => refused.push(source.as_str()),
-            // A token's key has a forced command.
             Some(settings) => {
-                lockouts.extend(sshd::Settings { root_login: "yes".to_owned(), ..settings }.root_lockout());
+                let source = (*source != own_address).then_some(source.as_str());
+                lockouts.extend(sshd_rules::problem(
+                    node,
+                    &settings,
+                    &Login { source, destination: &own_address },
+                )?);
             }
         }
     }
@@ -113,10 +123,8 @@ pub fn problems(node: &Node, options: &TokenOptions) -> anyhow::Result<Vec<Strin
             refused.join(", ")
         ));
     }
-    if let Some(setting) = lockouts.first().filter(|_| lockouts.len() == sources.len()) {
-        problems.push(format!(
-            "sshd on this member has {setting}, so it would refuse a token: allow root to log in with a key"
-        ));
+    if lockouts.len() + refused.len() == sources.len() {
+        problems.extend(lockouts.into_iter().next());
     }
     let output = node.run(&Cmd::new("ssh", ["-V"], Duration::from_secs(10)))?;
     if let Some(version) = parse_openssh_version(&output.stderr)
@@ -175,6 +183,7 @@ pub fn token<'a>(node: &'a Node, options: &TokenOptions) -> anyhow::Result<Issue
         issued_on: own_name,
         for_pvecm: options.for_pvecm,
         is_audit_optional: options.is_audit_optional,
+        recipient: options.recipient.clone(),
     };
     let pending = PendingToken::begin(node, &token.id)?;
     // The key is authorised last, so that the registration exists by the time the key can be used.
@@ -218,6 +227,45 @@ pub fn revoke_leftovers(node: &Node, mut on_revoked: impl FnMut(RegisteredToken)
 /// Returns the warning for a token that [`revoke_leftovers`] has revoked.
 pub fn leftover_message(id: &str) -> String {
     format!("revoked token {id}, which was never delivered because the run that issued it was interrupted")
+}
+
+/// Returns the audit entry for issuing or revoking a token.
+pub fn audit_entry(operation: &str, cluster_name: &str, id: &str, subject: Option<&str>) -> Entry {
+    Entry {
+        operation: operation.to_owned(),
+        method: Some(Kind::Token.as_str().to_owned()),
+        credential: Some(id.to_owned()),
+        result: "succeeded".to_owned(),
+        ..Entry::for_cluster(cluster_name, subject.map(str::to_owned).into_iter().collect())
+    }
+}
+
+/// Returns the tokens that `pve_cluster_create` has issued. Any other token belongs to an administrator.
+pub fn play_tokens(node: &Node) -> anyhow::Result<Vec<RegisteredToken>> {
+    let mut tokens = Vec::new();
+    for id in registry::ids(node)? {
+        tokens.extend(registry::find(node, &id)?.filter(|token| token.recipient.is_some()));
+    }
+    Ok(tokens)
+}
+
+/// Returns the IDs of the tokens that have expired, or whose node has joined without them. A node that is still joining
+/// needs its spent token for a rollback.
+pub fn unneeded(node: &Node, tokens: &[RegisteredToken]) -> anyhow::Result<Vec<String>> {
+    let conf = observe::shared_conf(node)?;
+    let has_joined = |name: &String| {
+        conf.as_ref().is_some_and(|conf| conf.node(name).is_some()) && node.exists(&certificate_path(name))
+    };
+    let mut ids = Vec::new();
+    for token in tokens {
+        if token.expires <= unix_time(node)
+            || token.node.as_ref().is_some_and(has_joined)
+                && registry::state(node, &token.id)? == TokenState::Unspent
+        {
+            ids.push(token.id.clone());
+        }
+    }
+    Ok(ids)
 }
 
 /// Lists all tokens that are registered or authorised.
@@ -296,9 +344,7 @@ fn members(node: &Node, own_name: &str) -> anyhow::Result<Vec<Member>> {
     let mut members = vec![Member { address: own_address, port, pins }];
     let known_hosts = node.read(KNOWN_HOSTS)?.unwrap_or_default();
     for name in pmxcfs_members.online().iter().filter(|name| *name != own_name) {
-        // pmxcfs stores one host key per node, as `<name> <algorithm> <key>` (updatecerts).
-        let published = node.read(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"))?.unwrap_or_default();
-        let mut keys = keys_of(&published, name);
+        let mut keys = published_host_keys(node, name)?;
         let all_keys = keys_of(&known_hosts, name);
         // If the known-hosts file contains the published key, its entries are current rather than left over from an
         // earlier installation of that node.
@@ -313,6 +359,11 @@ fn members(node: &Node, own_name: &str) -> anyhow::Result<Vec<Member>> {
         }
     }
     Ok(members)
+}
+
+/// Returns the host key of a member that `pvecm updatecerts` has stored in pmxcfs, as `<name> <algorithm> <key>`.
+pub fn published_host_keys(node: &Node, name: &str) -> anyhow::Result<Vec<HostKey>> {
+    Ok(keys_of(&node.read(&format!("/etc/pve/nodes/{name}/ssh_known_hosts"))?.unwrap_or_default(), name))
 }
 
 /// Extracts the keys of one host from text in known_hosts format.

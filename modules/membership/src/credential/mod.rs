@@ -12,12 +12,14 @@ pub mod password;
 pub mod protocol;
 pub mod registry;
 pub mod seal;
+mod sshd_rules;
 pub mod ticket;
 pub mod token;
 
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, ensure};
+use formats::corosync_conf::LinkAddress;
 use host::Node;
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
@@ -61,6 +63,8 @@ pub struct Handover {
     secret: Zeroizing<String>,
     created: u64,
     expires: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    links: Vec<LinkAddress>,
 }
 
 /// A credential that has been decrypted and validated.
@@ -69,6 +73,8 @@ pub struct Decrypted {
     pub id: String,
     /// The token, key, ticket or password itself.
     pub secret: SecretString,
+    /// The links that the issuer has planned for the node, if any.
+    pub links: Vec<LinkAddress>,
 }
 
 impl Handover {
@@ -91,7 +97,14 @@ impl Handover {
             secret: Zeroizing::new(secret.expose_secret().to_owned()),
             created: unix_time(node),
             expires,
+            links: Vec::new(),
         }
+    }
+
+    /// Adds the links with which the node is to join.
+    #[must_use]
+    pub fn with_links(self, links: &[LinkAddress]) -> Self {
+        Self { links: links.to_vec(), ..self }
     }
 
     /// Encrypts the handover for the joining node's public key.
@@ -162,7 +175,11 @@ fn validate(
         seal::is_fresh(node, handover.created, handover.expires),
         "the credential expired, or the nodes' clocks differ: {remedy}, and check that the clocks are synchronised"
     );
-    Ok(Decrypted { id: handover.id, secret: SecretString::from(handover.secret.as_str()) })
+    Ok(Decrypted {
+        id: handover.id,
+        secret: SecretString::from(handover.secret.as_str()),
+        links: handover.links,
+    })
 }
 
 /// Returns the node's current time as a Unix timestamp.

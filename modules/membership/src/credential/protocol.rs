@@ -46,6 +46,8 @@ pub enum Action {
     Join,
     /// Roll back an admission after the join has failed.
     Withdraw,
+    /// Revoke a token from `pve_cluster_create`, because its node has given up.
+    Revoke,
 }
 
 /// A member's reply to a [`PeerRequest`].
@@ -62,7 +64,7 @@ pub struct Reply {
     pub material: Option<String>,
     /// The number of nodes in the cluster.
     pub nodes: usize,
-    /// The member's own links, if it refuses an [`Action::Precheck`] request.
+    /// The member's own links, in reply to [`Action::Precheck`]. Up to release 1.3.0, only a refusal has them.
     pub links: BTreeMap<u8, String>,
     /// Warnings to pass on to the administrator.
     pub warnings: Vec<String>,

@@ -37,6 +37,10 @@ pub struct RegisteredToken {
     pub for_pvecm: bool,
     /// Whether the issuer allows the join to proceed if the admitting member cannot write its audit log.
     pub is_audit_optional: bool,
+    /// The key for which `pve_cluster_create` has encrypted the token. Such a token serves one run of a play, and is revoked
+    /// as soon as it is no longer needed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recipient: Option<String>,
 }
 
 impl RegisteredToken {

@@ -1,7 +1,6 @@
 //! Checks whether this node may join, based on its facts and the join data. The checks cover everything that PVE would
 //! notice too late or not at all, and they change nothing.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -244,22 +243,14 @@ pub(super) fn ensure_removable(peer: IpAddr, cluster: &PeerCluster, name: &str) 
     Ok(())
 }
 
-/// Derives this node's links from a member's. Each link gets this node's address in the same network. Returns `None`
-/// unless every link has exactly one such address.
-pub fn matching_links(member_links: &BTreeMap<u8, String>, facts: &NodeFacts) -> Option<Vec<LinkAddress>> {
-    let matching_link = |(number, member_address): (&u8, &String)| {
-        let [address] = crate::plan::links::addresses_near(facts, &[member_address])[..] else { return None };
-        Some(LinkAddress { number: *number, address: address.to_owned(), priority: None })
-    };
-    member_links.iter().map(matching_link).collect::<Option<Vec<_>>>().filter(|links| !links.is_empty())
-}
-
 fn is_loopback(address: &str) -> bool {
     address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use formats::corosync_conf::ConfNode;
     use formats::join_lock::JoinLock;
 

@@ -285,6 +285,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
             "cannot release the join lock, so other nodes may have to wait until it expires: {error:#}"
         ));
     }
+    token::revoke_unneeded(run);
     let result = run.step("look from this side", |run| {
         let view = observe::wait_until_quorate(run.node, cluster_name, &[], run.deadline)?;
         ensure!(

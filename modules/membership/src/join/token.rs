@@ -105,3 +105,11 @@ pub(super) fn revoke_spent(run: &mut Run<'_>) -> anyhow::Result<()> {
         Ok(((), detail))
     })
 }
+
+/// Revokes the tokens of earlier runs of a play that this join has made useless, and those that have expired.
+pub(super) fn revoke_unneeded(run: &mut Run<'_>) {
+    let unneeded = issue::play_tokens(run.node).and_then(|tokens| issue::unneeded(run.node, &tokens));
+    if let Err(error) = unneeded.and_then(|ids| issue::revoke_in(run, &ids)) {
+        run.warn(format!("cannot revoke the tokens of earlier runs, which sddc.pve.token lists: {error:#}"));
+    }
+}

@@ -12,6 +12,7 @@ use formats::network::{Network, addresses_equal};
 use serde_json::{Map, Value};
 
 use super::{Request, refusal};
+pub(crate) use crate::link_networks::addresses_near;
 
 /// Parses the `link_networks` option into link numbers and networks.
 pub(crate) fn parse_networks(option: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
@@ -160,15 +161,6 @@ fn own_address(
             candidates.join(", ")
         )),
     }
-}
-
-/// Returns a node's addresses that are in the same network as one of `others`.
-pub(crate) fn addresses_near<'a>(facts: &'a NodeFacts, others: &[&String]) -> Vec<&'a str> {
-    let near = facts.addresses.iter().filter(|own| {
-        Network::containing(&own.address, own.prefix)
-            .is_some_and(|network| others.iter().any(|other| network.contains(other)))
-    });
-    near.map(|own| own.address.as_str()).collect()
 }
 
 /// Returns a note on how to add link 0 if the cluster lacks it. Such a cluster works, but may have one link fewer than

@@ -3,11 +3,13 @@
 use formats::corosync_conf::LinkAddress;
 use formats::facts::Address;
 use formats::finding::Finding;
+use formats::inventory::DesiredNode;
 use formats::network::{Network, addresses_equal};
 pub(super) use preparation::link_probe::FIRST_PORT;
 use tools::network::{InterfaceState, interface_state};
 
 use super::{Context, Purpose};
+use crate::link_networks;
 
 /// The bond modes that reorder the packets of a connection or move them between ports (pvecm(1), "Corosync over
 /// bonds").
@@ -17,7 +19,7 @@ const MAX_INTERFACE_DEPTH: usize = 4;
 
 /// Returns this node's links whose addresses are configured locally, each with its address.
 fn local_links<'a>(context: &'a Context<'_>) -> Vec<(LinkAddress, &'a Address)> {
-    let links = context.own_node().map(formats::inventory::DesiredNode::links).unwrap_or_default();
+    let links = context.own_node().map(DesiredNode::links).unwrap_or_default();
     let find_own_address = |link: &LinkAddress| {
         context
             .facts
@@ -123,6 +125,15 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
     let links = local_links(context);
     if links.is_empty() {
         return Finding::skipped("no link uses an address of this node");
+    }
+    let own_links = context.own_node().map(DesiredNode::addresses).unwrap_or_default();
+    let crossed =
+        |peer: &DesiredNode| link_networks::evaluate(context.facts, &own_links, &peer.addresses()).err();
+    let crossings: Option<Vec<String>> = context.peers().map(crossed).collect();
+    if context.purpose != Purpose::Member
+        && let Some([finding, ..]) = crossings.as_deref()
+    {
+        return Finding::failed(finding, "correct the links in the inventory");
     }
     let mut problems = Vec::new();
     for (link, own_address) in &links {
@@ -243,7 +254,7 @@ pub(super) fn corosync_ports_free(context: &Context<'_>) -> anyhow::Result<Findi
     if preparation::link_probe::unit::is_running(context.node) {
         return Finding::skipped("the ports are used by a link probe, which stops when corosync needs them");
     }
-    let links = context.own_node().map(formats::inventory::DesiredNode::links).unwrap_or_default();
+    let links = context.own_node().map(DesiredNode::links).unwrap_or_default();
     let required_ports: Vec<u16> = links.iter().map(|link| FIRST_PORT + u16::from(link.number)).collect();
     let mut used_ports = Vec::new();
     for file in ["/proc/net/udp", "/proc/net/udp6"] {

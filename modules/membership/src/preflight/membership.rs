@@ -50,6 +50,7 @@ pub(super) fn certificate_valid(context: &Context<'_>) -> anyhow::Result<Finding
 
 pub(super) fn no_qdevice(context: &Context<'_>) -> anyhow::Result<Finding> {
     match context.facts.cluster.as_ref().map(|cluster| cluster.qdevice) {
+        Some(true) if !has_joining_nodes(context) => Finding::skipped("no node is about to join"),
         Some(true) => Finding::failed(
             "the cluster has a quorum device, whose votes are based on the nodes that it was set up with. According \
              to pvecm(1), it must be removed before other nodes join",

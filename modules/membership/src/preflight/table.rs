@@ -228,9 +228,10 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Give the node only one address in each link's network.",
         links::link_addresses,
     ),
-    Check::warning(
+    Check::error(
         "link-networks",
-        "On each link, all nodes are in the same network, and no two links share a network.",
+        "On each link, all nodes are in the same network, and no two links share a network. A failure is only a \
+         warning, unless the links of a new node are crossed with those of all other nodes.",
         "Use a separate, unrouted network for each link.",
         links::link_networks,
     ),
@@ -327,7 +328,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     ),
     Check::error(
         "no-qdevice",
-        "The cluster has no quorum device. According to pvecm(1), it must be removed before nodes join.",
+        "If a node is about to join, the cluster has no quorum device. According to pvecm(1), it must be removed first.",
         "Use `site`, which removes the device while nodes join. Alternatively, first run `qdevice` with \
          `pve_qdevice_state=absent`.",
         membership::no_qdevice,

@@ -66,13 +66,17 @@ fn read_cluster(node: &Node) -> Cluster {
 
 /// Waits until the cluster is healthy, and adds the checks that run only once.
 fn validate(node: &Node, args: &Args, expected: &Expected, steps: &mut Steps) -> anyhow::Result<WaitResult> {
-    let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-    let mut wait = || {
+    let timeout = Duration::from_secs(args.timeout);
+    let mut wait = || loop {
+        let deadline = Deadline::after(node, timeout);
         let mut result = steps.attempt(node, "wait for all checks to pass", || {
             validate::wait_until_healthy(node, expected, Duration::from_secs(args.stable_for), deadline)
         })?;
-        validate::add_peers(node, expected, &mut result.inspection, deadline);
-        anyhow::Ok(result)
+        // Without lockstep, the other hosts' joins can follow each other for longer than any timeout.
+        if !result.was_growing {
+            validate::add_peers(node, expected, &mut result.inspection, deadline);
+            break anyhow::Ok(result);
+        }
     };
     let test_storages = || validate::test_storages(node, expected);
     let (storages, result) =
@@ -160,12 +164,37 @@ mod tests {
             lines[0].starts_with("cluster \"oracle\" is not healthy as seen from \"pve1\" after "),
             "{lines:?}"
         );
-        assert!(lines[0].ends_with(" in 3 s (timeout 3 s): 1 of 22 checks failed"), "{lines:?}");
+        assert!(lines[0].ends_with(" in 3 s (timeout 3 s): 1 of 23 checks failed"), "{lines:?}");
         assert_eq!(
             lines[1],
             "[ERROR members-complete] missing from the node list: pve2 (join them with sddc.pve.site)"
         );
         assert!(result["looks"].as_u64().unwrap() > 3);
+    }
+
+    #[test]
+    fn node_that_will_not_appear_is_not_waited_for() {
+        for (args, remedy) in [
+            (
+                json!({"nodes": ["pve1", "pve2"], "failed_hosts": ["pve2"]}),
+                "correct the failure of these hosts",
+            ),
+            (json!({"nodes": ["server1"]}), "if these are the same nodes under other names"),
+        ] {
+            let result = fields(run_module(run, &member().node(), &invocation(&MODULE, args)));
+            assert!(
+                result["attempts"] == 1 && result["msg"].as_str().unwrap().contains(remedy),
+                "{result:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn inventory_alias_stands_for_its_node_unless_it_is_a_node_name() {
+        for (name, alias) in [("server1", "pve1"), ("server1", "10.88.0.11"), ("pve1", "192.0.2.1")] {
+            let args = json!({"nodes": [name], "host_aliases": {name: alias}});
+            assert_eq!(fields(run_module(run, &member().node(), &invocation(&MODULE, args)))["ok"], true);
+        }
     }
 
     #[test]

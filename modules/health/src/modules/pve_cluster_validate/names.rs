@@ -6,19 +6,28 @@ use formats::network::addresses_equal;
 use formats::pmxcfs::Members;
 
 /// Returns the name of the node that `input` refers to, which may be a short name, an FQDN or an address. If no node
-/// matches, returns `input` without its domain.
-pub(super) fn resolve(input: &str, nodes: &[ConfNode], members: Option<&Members>) -> String {
+/// matches, tries the `alias` of an inventory name in the same way, and otherwise returns `input` without its domain.
+pub(super) fn resolve(
+    input: &str,
+    alias: Option<&str>,
+    nodes: &[ConfNode],
+    members: Option<&Members>,
+) -> String {
+    let listed = find(input, nodes, members).or_else(|| find(alias?, nodes, members));
+    listed.map_or(without_domain(input), |node| &node.name).to_owned()
+}
+
+fn find<'a>(input: &str, nodes: &'a [ConfNode], members: Option<&Members>) -> Option<&'a ConfNode> {
     let has_address = |node: &&ConfNode| {
         let announced_address = members.and_then(|members| members.nodelist.get(&node.name)?.ip.as_ref());
         node.links.values().chain(announced_address).any(|address| addresses_equal(address, input))
     };
-    let is_address = input.parse::<std::net::IpAddr>().is_ok();
-    let name = if is_address { input } else { node_name(input) };
-    let matching_node = nodes
-        .iter()
-        .find(|node| node.name.eq_ignore_ascii_case(name))
-        .or_else(|| nodes.iter().find(has_address));
-    matching_node.map_or(name, |node| &node.name).to_owned()
+    let name = without_domain(input);
+    nodes.iter().find(|node| node.name.eq_ignore_ascii_case(name)).or_else(|| nodes.iter().find(has_address))
+}
+
+fn without_domain(input: &str) -> &str {
+    if input.parse::<std::net::IpAddr>().is_ok() { input } else { node_name(input) }
 }
 
 #[cfg(test)]
@@ -37,7 +46,7 @@ mod tests {
         let inputs =
             ["pve1", "PVE1.example.org", "10.89.0.11", "10.88.0.11", "pve2.example.org", "10.88.0.12"];
         assert_eq!(
-            inputs.map(|input| resolve(input, &nodes, Some(&members))),
+            inputs.map(|input| resolve(input, None, &nodes, Some(&members))),
             ["pve1", "pve1", "pve1", "pve1", "pve2", "10.88.0.12"]
         );
     }

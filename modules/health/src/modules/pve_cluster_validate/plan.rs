@@ -48,7 +48,10 @@ pub(super) fn plan(cluster: &Cluster, args: &Args, check_mode: bool) -> anyhow::
         "this node is not in a cluster: create one with pve_cluster_create, or join an existing one"
     );
     let listed = cluster.nodes.as_deref().unwrap_or_default();
-    let resolve = |name: &str| names::resolve(name, listed, cluster.members.as_ref());
+    let resolve = |name: &str| {
+        let alias = args.host_aliases.as_ref().and_then(|aliases| aliases.get(name));
+        names::resolve(name, alias.map(String::as_str), listed, cluster.members.as_ref())
+    };
     let resolve_all = |names: &Vec<String>| names.iter().map(|name| resolve(name)).collect::<Vec<_>>();
     let mut nodes = args.nodes.as_ref().map(resolve_all);
     let mut unjoined = Vec::new();
@@ -61,6 +64,7 @@ pub(super) fn plan(cluster: &Cluster, args: &Args, check_mode: bool) -> anyhow::
     let expected = Expected {
         cluster_name: cluster_name.unwrap_or_default(),
         nodes,
+        not_joining: resolve_all(&args.failed_hosts),
         known_offline: resolve_all(&args.offline_nodes),
         ignore: check::resolve_nodes(&args.ignore, resolve),
         is_read_only: check_mode,

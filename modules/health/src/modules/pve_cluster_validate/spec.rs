@@ -1,5 +1,7 @@
 //! The options, return values and documentation of `pve_cluster_validate`.
 
+use std::collections::BTreeMap;
+
 use ansible_module::{Options, Relations, Returns, SeeAlso, Spec};
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
@@ -17,8 +19,17 @@ pub struct Args {
     pub cluster_name: Option<String>,
     /// The exact set of nodes that the cluster should have, given by name (with or without a domain) or by address. If
     /// neither this option nor O(node_count) is set, the cluster's own node list is used.
+    ///
+    /// With the collection installed, inventory names are accepted too, and the module does not wait for a host that has
+    /// failed earlier in the play.
     #[option(max_items = limits::NODES)]
     pub nodes: Option<Vec<String>>,
+    /// Set by the action plugin: for inventory names in O(nodes) and O(offline_nodes), the node's name or address.
+    #[option(internal, kind = Dict)]
+    pub host_aliases: Option<BTreeMap<String, String>>,
+    /// Set by the action plugin: the entries of O(nodes) whose host has failed earlier in the play.
+    #[option(internal, default = [])]
+    pub failed_hosts: Vec<String>,
     /// Members that are known to be powered off, for example for maintenance. Their absence is only a warning.
     #[option(default = [], aliases = &["absent"])]
     pub offline_nodes: Vec<String>,
@@ -68,7 +79,8 @@ pub struct Args {
     /// checks must keep passing for this long. The module fails if the cluster does not become stable.
     #[option(default = 0, range = 0..=86400)]
     pub stable_for: u64,
-    /// How long to keep retrying, in seconds. The checks run twice a second.
+    /// How long to keep retrying, in seconds. The checks run twice a second. If the cluster has gained a node by the end
+    /// of this time, the time starts again.
     #[option(default = 60, range = TIMEOUT_RANGE)]
     pub timeout: u64,
 }
@@ -78,6 +90,7 @@ impl From<Args> for Expected {
         Self {
             cluster_name: args.cluster_name.unwrap_or_default(),
             nodes: args.nodes,
+            not_joining: args.failed_hosts,
             known_offline: args.offline_nodes,
             node_count: args.node_count,
             links: args.link_numbers,

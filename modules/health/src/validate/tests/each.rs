@@ -30,6 +30,15 @@ const CASES: &[Case] = &[
         fake.write("/etc/corosync/corosync.conf", old);
     }),
     Case("links-connected", |fake, _| _ = fake.machine().down_links.insert((0, 2))),
+    Case("link-networks", |fake, _| {
+        let second =
+            formats::facts::Address { address: "10.89.0.11".into(), ..fake.machine().addresses[0].clone() };
+        fake.machine().addresses.push(second);
+        fake.write(
+            "/etc/pve/corosync.conf",
+            golden::file_in(THREE_NODE_CONF).replace("10.88.0.12", "10.89.0.12"),
+        );
+    }),
     Case("address-told", |fake, _| {
         let mut machine = fake.machine();
         let members = machine.read("/etc/pve/.members").replace("10.88.0.11", "10.88.0.77");

@@ -1,11 +1,16 @@
 //! `pve_cluster_create`: creates a cluster on its first node, and issues the tokens with which other nodes join.
 
+mod checked;
 mod former_lock;
+mod founder;
 mod joiners;
 mod plan;
 mod report;
 pub mod spec;
 mod tokens;
+mod turn;
+
+use std::time::Duration;
 
 use ansible_module::{Failure, Module, ModuleResult};
 use formats::corosync_conf::SHARED_CONF;
@@ -14,6 +19,7 @@ use module_support::session::Session;
 use operation::Operation;
 
 use crate::create::Request;
+use checked::CheckedNodes;
 use plan::{ClusterPlan, Plan};
 use report::Changes;
 use spec::{Args, Output, State};
@@ -31,6 +37,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
 }
 
 fn create(node: &Node, args: &Args, check_mode: bool) -> ModuleResult<Output> {
+    let checked = CheckedNodes::parse(args.preflight_results.as_deref().unwrap_or_default());
+    let needs_turn = !check_mode && args.preflight_results.is_some();
+    let _turn =
+        needs_turn.then(|| turn::take(node, &checked, Duration::from_secs(args.timeout))).transpose()?;
     let target = |own_name: &str| target(&args.cluster_name, own_name);
     let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, target)?;
     session.audit = args.audit;
@@ -38,9 +48,9 @@ fn create(node: &Node, args: &Args, check_mode: bool) -> ModuleResult<Output> {
     if let Some(text) = session.unfinished.take() {
         return Ok(report::unfinished(&session, args, text));
     }
-    let issuer = tokens::inspect(node, args);
+    let issuer = tokens::inspect(node, &session.facts, &checked).map_err(|error| session.failure(error))?;
 
-    let plan = plan::plan(&session.facts, &issuer, args)
+    let plan = plan::plan(&session.facts, &issuer, &checked, args)
         .map_err(|refusal| session.refusal(&refusal.summary, &refusal.problems))?;
     session.warnings.extend_from_slice(&plan.warnings);
 
@@ -57,10 +67,9 @@ fn apply(session: &mut Session<'_, Output>, args: &Args, plan: &Plan) -> Result<
         changes.membership = serde_json::from_value(session.perform(request.clone())?)?;
         changes.new_conf = node.read(SHARED_CONF)?;
     }
-    changes.tokens = tokens::issue(node, args, &plan.joiners, &mut session.warnings).map_err(|error| {
-        let done = report::cluster_message(&session.facts.node, args, plan, false);
-        session.failure(anyhow::anyhow!("{done}, but {error:#}"))
-    })?;
+    changes.revoked = tokens::revoke(node, args, &plan.unneeded_tokens, &mut session.warnings);
+    changes.tokens = tokens::issue(node, args, &plan.joiners, &mut session.warnings)
+        .map_err(|error| report::failure_after(session, args, plan, &changes, &error))?;
     Ok(changes)
 }
 

@@ -2,23 +2,28 @@
 
 use std::collections::BTreeMap;
 
-use formats::corosync_conf::{CorosyncConf, LinkAddress, NewCluster, by_number};
-use formats::facts::{ClusterState, NodeFacts};
+use formats::corosync_conf::{CorosyncConf, NewCluster, by_number};
+use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
 use module_support::session::links_or_default;
+use observe::membership_state::MembershipState;
 use tools::packages;
 
-use super::joiners::{self, Joiner};
+use super::checked::CheckedNodes;
+use super::founder;
+use super::joiners::{self, Cluster, Joiner};
 use super::spec::Args;
 use super::tokens::Issuer;
 use crate::create::{self, Request};
 use crate::join::check;
+use crate::link_networks::MemberLinks;
 
 /// What the module does on this node.
 pub(super) struct Plan {
     pub(super) cluster: ClusterPlan,
     /// The nodes that get a token.
     pub(super) joiners: Vec<Joiner>,
-    /// What differs from the arguments and is left as it is.
+    /// The IDs of the tokens of earlier runs that are revoked.
+    pub(super) unneeded_tokens: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -31,7 +36,7 @@ pub(super) enum ClusterPlan {
         /// The operation that creates it.
         request: Request,
         /// The corosync.conf that the operation will produce.
-        conf: String,
+        conf: CorosyncConf,
     },
 }
 
@@ -41,23 +46,47 @@ pub(super) struct Refusal {
     pub(super) problems: Vec<String>,
 }
 
-pub(super) fn plan(facts: &NodeFacts, issuer: &Issuer, args: &Args) -> Result<Plan, Refusal> {
-    let links = links_or_default(args.links.clone(), facts);
-    let warnings = differences(facts, args, &links);
-    let cluster = plan_cluster(facts, args, links).map_err(|problems| Refusal {
+pub(super) fn plan(
+    facts: &NodeFacts,
+    issuer: &Issuer,
+    checked: &CheckedNodes,
+    args: &Args,
+) -> Result<Plan, Refusal> {
+    let cluster = plan_cluster(facts, checked, args).map_err(|problems| Refusal {
         summary: format!("node {:?} cannot create cluster {:?}", facts.node, args.cluster_name),
         problems,
     })?;
-    let joiners = joiners::plan(facts, issuer, args).map_err(|problems| Refusal {
-        summary: format!("cannot form cluster {:?}", args.cluster_name),
-        problems,
-    })?;
-    Ok(Plan { cluster, joiners, warnings })
+    let joins = joiners::plan(&before_joins(facts, issuer, &cluster), checked);
+    let problems = [&checked.problems[..], &joins.problems].concat();
+    if !problems.is_empty() {
+        return Err(Refusal { summary: format!("cannot form cluster {:?}", args.cluster_name), problems });
+    }
+    let warnings = [differences(facts, args), joins.warnings].concat();
+    Ok(Plan { cluster, joiners: joins.joiners, unneeded_tokens: issuer.unneeded.clone(), warnings })
 }
 
-fn plan_cluster(facts: &NodeFacts, args: &Args, links: Vec<LinkAddress>) -> Result<ClusterPlan, Vec<String>> {
+/// Describes the cluster that the nodes will join.
+fn before_joins<'a>(facts: &'a NodeFacts, issuer: &'a Issuer, plan: &ClusterPlan) -> Cluster<'a> {
+    let mut links = MemberLinks::of_member(facts);
+    let membership = match plan {
+        ClusterPlan::Create { request, conf } => {
+            links.links = by_number(&request.links);
+            let online = [facts.node.clone()].into();
+            MembershipState { online, is_quorate: true, ..MembershipState::from_conf(conf) }
+        }
+        ClusterPlan::Exists => {
+            let parse = |cluster: &ClusterConfig| {
+                Some(MembershipState::from_facts(&CorosyncConf::parse(&cluster.text).ok()?, cluster, true))
+            };
+            facts.cluster.as_ref().and_then(parse).unwrap_or_default()
+        }
+    };
+    Cluster { facts, issuer, membership, links }
+}
+
+fn plan_cluster(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) -> Result<ClusterPlan, Vec<String>> {
     match &facts.cluster {
-        None => plan_creation(facts, args, links),
+        None => plan_creation(facts, checked, args),
         Some(cluster) if cluster.name != args.cluster_name => Err(vec![format!(
             "this node is a member of another cluster, {:?}: run pve_cluster_reset first if it should leave that \
              cluster",
@@ -73,11 +102,11 @@ fn plan_cluster(facts: &NodeFacts, args: &Args, links: Vec<LinkAddress>) -> Resu
     }
 }
 
-fn plan_creation(
-    facts: &NodeFacts,
-    args: &Args,
-    links: Vec<LinkAddress>,
-) -> Result<ClusterPlan, Vec<String>> {
+fn plan_creation(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) -> Result<ClusterPlan, Vec<String>> {
+    if let Some(problem) = founder::problem(facts, checked, args) {
+        return Err(vec![problem]);
+    }
+    let links = founder::links(facts, checked, args)?;
     let mut problems: Vec<String> = create::name_problem(&args.cluster_name).into_iter().collect();
     problems.extend(check::node_problems(facts, &links, true));
     if args.votes == 0 {
@@ -100,7 +129,7 @@ fn plan_creation(
     Ok(ClusterPlan::Create { request, conf })
 }
 
-fn preview(request: &Request, token_coefficient: Option<u32>) -> String {
+fn preview(request: &Request, token_coefficient: Option<u32>) -> CorosyncConf {
     CorosyncConf::create(&NewCluster {
         cluster_name: request.cluster_name.clone(),
         node: request.node.clone(),
@@ -109,10 +138,10 @@ fn preview(request: &Request, token_coefficient: Option<u32>) -> String {
         links: request.links.clone(),
         token_coefficient: request.token_coefficient.or(token_coefficient),
     })
-    .render()
 }
 
-fn differences(facts: &NodeFacts, args: &Args, links: &[LinkAddress]) -> Vec<String> {
+/// Returns the settings of an existing cluster that differ from the arguments.
+fn differences(facts: &NodeFacts, args: &Args) -> Vec<String> {
     let cluster = facts.cluster.as_ref();
     let own_entry = cluster.and_then(|cluster| cluster.nodes.iter().find(|node| node.name == facts.node));
     let Some(own_entry) = own_entry else { return Vec::new() };
@@ -125,7 +154,7 @@ fn differences(facts: &NodeFacts, args: &Args, links: &[LinkAddress]) -> Vec<Str
         }
     };
     if args.links.is_some() {
-        let requested: BTreeMap<u8, String> = by_number(links);
+        let requested: BTreeMap<u8, String> = by_number(&links_or_default(args.links.clone(), facts));
         compare("the set of links", format!("{:?}", own_entry.links), format!("{requested:?}"));
     }
     // The defaults only apply to a new cluster, so an existing one is not compared with them.

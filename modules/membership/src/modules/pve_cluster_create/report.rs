@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ansible_module::{Diff, Outcome};
+use ansible_module::{Diff, Failure, Outcome};
 use formats::corosync_conf::SHARED_CONF;
 use formats::facts::NodeFacts;
 use module_support::session::{Session, own_address};
@@ -21,21 +21,30 @@ pub(super) struct Changes {
     pub(super) new_conf: Option<String>,
     /// The encrypted token of each joining node.
     pub(super) tokens: BTreeMap<String, String>,
+    /// The IDs of the revoked tokens of earlier runs.
+    pub(super) revoked: Vec<String>,
 }
 
 impl Changes {
     /// Describes a node on which nothing has been done yet.
     pub(super) fn none(facts: &NodeFacts) -> Self {
-        Self { is_preview: false, membership: facts.into(), new_conf: None, tokens: BTreeMap::new() }
+        Self {
+            is_preview: false,
+            membership: facts.into(),
+            new_conf: None,
+            tokens: BTreeMap::new(),
+            revoked: Vec::new(),
+        }
     }
 
     /// Predicts the effects of a plan.
     pub(super) fn preview(facts: &NodeFacts, plan: &Plan) -> Self {
         let tokens = plan.joiners.iter().map(|joiner| (joiner.name.clone(), String::new())).collect();
-        let mut changes = Self { is_preview: true, tokens, ..Self::none(facts) };
+        let mut changes =
+            Self { is_preview: true, tokens, revoked: plan.unneeded_tokens.clone(), ..Self::none(facts) };
         if let ClusterPlan::Create { conf, .. } = &plan.cluster {
             changes.membership.members = vec![facts.node.clone()];
-            changes.new_conf = Some(conf.clone());
+            changes.new_conf = Some(conf.render());
         }
         changes
     }
@@ -55,7 +64,12 @@ pub(super) fn outcome(
         let verb = if changes.is_preview { "would issue" } else { "issued" };
         msg += &format!(", and {verb} join tokens for {}", names.join(", "));
     }
-    let changed = is_new || session.attached.is_some() || !plan.joiners.is_empty();
+    if !changes.revoked.is_empty() {
+        let verb = if changes.is_preview { "would revoke" } else { "revoked" };
+        msg += &format!(", and {verb} the unneeded tokens {} of earlier runs", changes.revoked.join(", "));
+    }
+    let changed =
+        is_new || !changes.revoked.is_empty() || session.attached.is_some() || !plan.joiners.is_empty();
     let mut outcome = session.outcome(changed, msg);
     if let Some(conf) = changes.new_conf {
         outcome.diff.push(Diff::text(SHARED_CONF, "", conf));
@@ -72,8 +86,21 @@ pub(super) fn outcome(
     outcome.returning(Output { present: Some(present), join_tokens, claimed_by_another: None })
 }
 
+/// Returns the failure of a run that has made the given changes, and could not issue the tokens.
+pub(super) fn failure_after(
+    session: &Session<'_, Output>,
+    args: &Args,
+    plan: &Plan,
+    changes: &Changes,
+    error: &anyhow::Error,
+) -> Failure<Output> {
+    let done = cluster_message(&session.facts.node, args, plan, false);
+    let changed = changes.new_conf.is_some() || !changes.revoked.is_empty() || session.attached.is_some();
+    Failure { changed, ..session.failure(anyhow::anyhow!("{done}, but {error:#}")) }
+}
+
 /// Says what happens to the cluster itself.
-pub(super) fn cluster_message(name: &str, args: &Args, plan: &Plan, is_preview: bool) -> String {
+fn cluster_message(name: &str, args: &Args, plan: &Plan, is_preview: bool) -> String {
     let verb = match plan.cluster {
         ClusterPlan::Exists => "is a quorate member of",
         ClusterPlan::Create { .. } if is_preview => "would create",

@@ -19,14 +19,23 @@ use serde_json::{Map, Value};
 pub struct Args {
     #[option(like = CLUSTER_NAME)]
     pub cluster_name: String,
-    /// The registered results of M(sddc.pve.pve_preflight) on all nodes of the desired cluster. The module issues a
-    /// join token for each node that is not a member yet, and returns the tokens in RV(join_tokens).
+    /// The registered results of M(sddc.pve.pve_preflight), either of all nodes or only of the host that delegates this
+    /// task. The module issues a join token for each of these nodes that is not a member yet, and returns the tokens in
+    /// RV(join_tokens).
     ///
-    /// The module changes nothing if a node has failed its checks, was unreachable, or has guests although it must
-    /// join. It also refuses to create the cluster if another of the nodes is already a member, so keep a member first
-    /// in the group. Every node needs a result, so do not use C(--limit) or C(serial).
+    /// The module changes nothing if one of these nodes has failed its checks, was unreachable, or could not join because
+    /// of its guests, links, version or clock, or because of the state of the cluster or of sshd on this node.
+    ///
+    /// The cluster is not created if one of these nodes is already a member. If the task runs on several nodes, only the
+    /// first of them may create it.
     #[option(max_items = limits::NODES, version_added = "1.3.0")]
     pub preflight_results: Option<Vec<Map<String, Value>>>,
+    /// Set by the action plugin to another host of this play that creates the cluster or is a member of it.
+    #[option(internal)]
+    pub other_founder: Option<String>,
+    /// Set by the action plugin if no other host of this play may create the cluster.
+    #[option(internal, default = false)]
+    pub is_only_founder: bool,
     /// V(locked) and V(unlocked) are the former interface of C(pve_node_lock).
     #[option(internal, default = "present")]
     pub state: State,
@@ -37,8 +46,10 @@ pub struct Args {
     /// The lifetime of the lock, in seconds.
     #[option(internal, default = 60, range = 10..=3600)]
     pub lifetime: u64,
-    /// The corosync links of this node. By default, link 0 uses the address that the node's name resolves to. Every
-    /// node that joins later needs the same link numbers.
+    /// The corosync links of this node. Every node that joins later uses its own address in the network of each link.
+    ///
+    /// By default, the links follow O(sddc.pve.pve_preflight#module:link0) and the other links in O(preflight_results).
+    /// Without any, link 0 uses the address that the node's name resolves to.
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
     /// The corosync node ID of this node.
@@ -81,7 +92,7 @@ pub struct Output {
     /// are empty strings.
     ///
     /// Each token is encrypted for its node, so the task does not need C(no_log). A token is valid for one join, and
-    /// expires after one hour plus one minute for each joining node.
+    /// expires after one hour plus one minute for each joining node. A token that is no longer needed is revoked.
     #[result(returned = "with O(preflight_results)", version_added = "1.3.0")]
     pub join_tokens: Option<BTreeMap<String, String>>,
     /// Whether the module failed because another controller holds the lock on this node. If so, try again later.
@@ -148,7 +159,7 @@ pub static SPEC: Spec = Spec {
         "The operation runs in a transient systemd unit with a journal in C(/var/lib/sddc-pve/operations), so a lost \
          connection does not stop it. A second run attaches to it.",
         "A join token contains its own SSH key, so you need not distribute any keys. It requires Proxmox VE 8 or \
-         later, and a C(PermitRootLogin) value other than V(no) on this node.",
+         later, and an sshd on this node that lets root log in with a key from C(/etc/pve/priv/authorized_keys).",
         "Existing guests are kept and become guests of the cluster's first node.",
         "Root's authorised keys are first copied to C(/root/.ssh/authorized_keys2), so that SSH access depends on \
          neither /etc/pve nor quorum.",
@@ -171,32 +182,34 @@ pub static SPEC: Spec = Spec {
              responds with the node's certificate.",
             "If the node is already in a cluster of that name, its configuration is kept, and any differences are \
              reported as warnings. A node that is in another cluster is refused.",
-            "Run the module on one node only. With O(preflight_results), it also issues the tokens with which the \
-             other nodes join, so no password is needed. To add a node later, run the same tasks again.",
+            "With O(preflight_results), the module also issues the tokens with which the other nodes join, so no password \
+             is needed. To add a node later, run the same tasks again.",
+            "Run the module on one node, either with C(run_once) or by delegating every host's task to that node. \
+             Concurrent tasks wait for each other and for joins in progress.",
         ],
     )
 }
 .strip_docs();
 
-const EXAMPLES: &str = r#"- name: Check each node
+const EXAMPLES: &str = r#"- name: Check the node
   sddc.pve.pve_preflight:
     cluster_name: prod
   register: checked
 
-- name: Create the cluster on the first node, and issue a token for each of the others
+- name: Create the cluster on the first node, and issue a token for this one
   sddc.pve.pve_cluster_create:
     cluster_name: prod
-    preflight_results: "{{ groups.proxmox_nodes | map('extract', hostvars, 'checked') }}"
+    preflight_results: ["{{ checked }}"]
     # Optional. The other nodes use their own addresses in the networks of these links.
     links:
       - number: 0
         address: 10.10.1.21
       - number: 1
         address: 10.10.2.21
-  run_once: true
+  delegate_to: "{{ groups.proxmox_nodes | first }}"
   register: cluster
 
-- name: Join the other nodes
+- name: Join the cluster
   sddc.pve.pve_cluster_join:
     cluster_name: prod
     join_tokens: "{{ cluster.join_tokens }}"

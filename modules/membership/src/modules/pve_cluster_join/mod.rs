@@ -1,7 +1,9 @@
 //! `pve_cluster_join`: makes this node a member of a cluster, or leaves it unchanged if that fails.
 
+mod links;
 mod other_states;
 mod plan;
+mod play_token;
 mod precheck;
 mod report;
 pub mod spec;
@@ -13,10 +15,11 @@ use module_support::session::Session;
 use operation::Operation;
 use serde_json::json;
 
+use crate::admission::join_lock;
 use crate::join::{self, Request, is_complete};
 use crate::local_config;
 use other_states::with_corosync_state;
-use plan::Plan;
+use plan::{Membership, Plan};
 use precheck::Change;
 use spec::{Args, Method, Output, State};
 
@@ -30,7 +33,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         return Err(Failure::new("option \"join_tokens\" is for method=token: omit the option \"method\""));
     }
     match args.state {
-        State::Present => join(node, &args, check_mode),
+        State::Present if check_mode => join(node, &args, check_mode),
+        State::Present => {
+            join(node, &args, check_mode).map_err(|failure| play_token::revoke_after(node, &args, failure))
+        }
         State::Requested => other_states::request(node, check_mode, args.audit),
         State::Recovered => other_states::recover(node, check_mode, &args),
     }
@@ -42,8 +48,12 @@ fn join(node: &Node, args: &Args, check_mode: bool) -> ModuleResult<Output> {
         return Ok(session.outcome(true, text));
     }
     let name = session.facts.node.clone();
+    let membership = Membership {
+        is_complete: is_complete(node, &name),
+        foreign_issuer: play_token::foreign_issuer(node, args, &session.facts),
+    };
 
-    let plan = plan::plan(&session.facts, args, is_complete(node, &name), check_mode)
+    let plan = plan::plan(&session.facts, &membership, args, check_mode)
         .map_err(|problems| report::refusal(&mut session, args, &problems))?;
     let change = match plan {
         Plan::Unchanged(reason) => return Ok(report::unchanged(&session, args, reason)),
@@ -61,7 +71,14 @@ fn join(node: &Node, args: &Args, check_mode: bool) -> ModuleResult<Output> {
 /// Waits for an earlier join or recovers it, and gathers the node's facts.
 fn begin<'a>(node: &'a Node, args: &Args, check_mode: bool) -> Result<Session<'a, Output>, Failure<Output>> {
     let target = |own_name: &str| join::target(own_name, &args.cluster_name);
-    let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, target)?;
+    // A member may begin to admit another node at any moment, possibly for another host in this very task.
+    let has_nothing_to_recover =
+        matches!(operation::unfinished(node), Ok(None)) || matches!(join_lock::is_admitting(node), Ok(true));
+    let mut session = if has_nothing_to_recover {
+        Session::begin_without_recovery(node, args.timeout, check_mode, Request::KIND)?
+    } else {
+        Session::begin(node, args.timeout, check_mode, Request::KIND, target)?
+    };
     session.audit = args.audit;
     session.describe_attempt(
         &args.cluster_name,

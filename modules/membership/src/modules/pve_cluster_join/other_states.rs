@@ -1,5 +1,7 @@
 //! The states `requested` and `recovered`, which prepare for a join or clean up after one, and never start one.
 
+use std::time::Duration;
+
 use ansible_module::{Failure, ModuleResult, Outcome};
 use formats::facts::ClusterState;
 use host::Node;
@@ -25,7 +27,10 @@ pub(super) fn request(node: &Node, check_mode: bool, audit: AuditPolicy) -> Modu
     let request = if check_mode { seal::sample_request(node, &name) } else { seal::request(node, &name)? };
     // If the name does not resolve, the join reports that later.
     let address = names::own_address(node).ok();
-    let join_request = Some(JoinRequest { name: request.name, public_key: request.public_key, address });
+    let (addresses, _) = tools::network::addresses_and_loopback(node, Duration::from_secs(10))?;
+    let addresses = addresses.iter().map(|own| format!("{}/{}", own.address, own.prefix)).collect();
+    let join_request =
+        Some(JoinRequest { name: request.name, public_key: request.public_key, address, addresses });
     let msg = format!("node {name:?} has a key for receiving join data");
     let outcome = Outcome::unchanged(msg).returning(Output { join_request, ..Output::default() });
     Ok(Outcome { shared: Some(SessionOutput::default()), ..outcome })

@@ -7,6 +7,14 @@ use module_support::session::links_or_default;
 use super::spec::Args;
 use crate::join::check;
 
+/// What is known about a member besides its facts.
+pub(super) struct Membership {
+    /// Whether the node has everything that the last step of a join gives it.
+    pub(super) is_complete: bool,
+    /// The address of a node outside this node's cluster that has issued a token for it.
+    pub(super) foreign_issuer: Option<String>,
+}
+
 /// The action that the module takes.
 pub(super) enum Plan {
     /// There is nothing to do.
@@ -31,19 +39,25 @@ pub(super) enum Reason {
 /// Chooses the action, or returns every reason why the node cannot join.
 pub(super) fn plan(
     facts: &NodeFacts,
+    membership: &Membership,
     args: &Args,
-    is_complete: bool,
     check_mode: bool,
 ) -> Result<Plan, Vec<String>> {
     let lacks_token = args.join_tokens.as_ref().is_some_and(|tokens| !tokens.contains_key(&facts.node));
     let links = links_or_default(args.links.clone(), facts);
+    if let Some(issuer) = &membership.foreign_issuer {
+        return Err(vec![format!(
+            "it is in a cluster that does not include {issuer}, which issued its token: run sddc.pve.recover, which shows \
+             which of the two clusters to keep"
+        )]);
+    }
     match (&facts.cluster, facts.state) {
         (None, _) if check_mode && lacks_token => Ok(Plan::Unchanged(Reason::NoToken)),
         (Some(cluster), _) if cluster.name != args.cluster_name => Err(vec![format!(
             "it is a member of another cluster, {:?}: remove it from that cluster and reset it first",
             cluster.name
         )]),
-        (Some(_), ClusterState::Member) if is_complete => Ok(Plan::Unchanged(Reason::Member)),
+        (Some(_), ClusterState::Member) if membership.is_complete => Ok(Plan::Unchanged(Reason::Member)),
         (Some(_), ClusterState::Member) => Ok(Plan::Finish { links }),
         (Some(_), ClusterState::NoQuorum) if lacks_token => Ok(Plan::Unchanged(Reason::MemberWithoutQuorum)),
         (Some(_), ClusterState::NoQuorum) => Err(vec![

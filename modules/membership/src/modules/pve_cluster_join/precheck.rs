@@ -1,25 +1,26 @@
 //! The pre-checks of each join method, which run before anything is changed. They decrypt the join data, or verify the
 //! credential and query the cluster with the peer's identity pinned.
 
-use std::collections::BTreeMap;
-
 use ansible_module::Failure;
-use formats::corosync_conf::{CorosyncConf, LinkAddress, by_number};
+use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress, by_number};
 use formats::facts::NodeFacts;
-use host::{Deadline, Node, SecretString};
+use formats::network::addresses_equal;
+use host::SecretString;
 use module_support::session::Session;
 use tools::api::Peer;
 
-use super::report;
+use super::links::LinkChoice;
 use super::spec::{Args, Method, Output};
+use super::{play_token, report};
 use crate::admission::NewNode;
-use crate::credential::client::{self, Refused, SshAccess};
+use crate::credential::client::{self, SshAccess};
 use crate::credential::protocol::PeerRequest;
 use crate::credential::seal::JoinData;
 use crate::credential::token::Token;
 use crate::credential::{self, Kind};
 use crate::guests::{GuestImport, Scope};
 use crate::join::{self, ApiSecret, JoinMethod, SshJoin, TokenJoin, check};
+use crate::link_networks::MemberLinks;
 use crate::local_config::{self, References, Settings};
 use crate::newer_release;
 
@@ -73,7 +74,7 @@ fn missing(problem: &str) -> Checked {
     Ok(Access { method: Err(problem.to_owned()), corosync_conf: None, nodes_before: 0 })
 }
 
-/// Runs the pre-checks of the chosen method. If no links were specified, `links` is adapted to the cluster's links.
+/// Runs the pre-checks of the chosen method. `links` is completed with the cluster's other links.
 pub(super) fn run(
     session: &mut Session<'_, Output>,
     args: &Args,
@@ -85,10 +86,9 @@ pub(super) fn run(
     if let Some(problem) = method_problem(&session.facts, args) {
         return Err(report::refusal(session, args, &[problem]));
     }
-    let selector = LinkSelector::new(session, args);
+    let choice = LinkChoice::new(&session.facts, args.links.clone().unwrap_or_default(), links);
     let name = session.facts.node.clone();
-    let mut precheck =
-        Precheck { session, check_mode, args, links, selector, name, cluster: &args.cluster_name };
+    let mut precheck = Precheck { session, check_mode, args, choice, name, cluster: &args.cluster_name };
     let Access { method, corosync_conf, nodes_before } = match args.method() {
         Method::Brokered => precheck.brokered(),
         Method::Api => precheck.password(ApiSecret::Password),
@@ -104,7 +104,8 @@ pub(super) fn run(
         references: local_config::references(node)?,
         import,
     };
-    Ok(Change { method, links: precheck.links, nodes_before, effects })
+    precheck.session.warnings.append(&mut precheck.choice.warnings);
+    Ok(Change { method, links: precheck.choice.links, nodes_before, effects })
 }
 
 /// Returns the reason why this node cannot use the chosen method, if there is one.
@@ -144,8 +145,7 @@ struct Precheck<'a, 'n> {
     session: &'a mut Session<'n, Output>,
     check_mode: bool,
     args: &'a Args,
-    links: Vec<LinkAddress>,
-    selector: LinkSelector,
+    choice: LinkChoice,
     /// The name of this node.
     name: String,
     cluster: &'a str,
@@ -162,8 +162,11 @@ impl Precheck<'_, '_> {
         self.session.inspect("decrypt the join data", |node| {
             let join_data = JoinData::open(node, &self.name, &material)?;
             let conf = CorosyncConf::parse(&join_data.corosync_conf)?;
-            self.selector.adapt(&mut self.links, &conf.node(&self.name).unwrap_or_default().links);
-            check::validate_join_data(&join_data, self.cluster, &self.links)?;
+            let admitted = conf.node(&self.name).unwrap_or_default().links.into_iter();
+            self.choice.accept(
+                admitted.map(|(number, address)| LinkAddress { number, address, priority: None }).collect(),
+            );
+            check::validate_join_data(&join_data, self.cluster, &self.choice.links)?;
             let nodes_before = conf.nodes().len().saturating_sub(1);
             let method = Ok(JoinMethod::Brokered { material });
             Ok(Access { method, corosync_conf: Some(join_data.corosync_conf), nodes_before })
@@ -224,11 +227,15 @@ impl Precheck<'_, '_> {
             return missing(&problem);
         }
         let listed_nodes = cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
-        if let Some(member) = listed_nodes.first() {
-            self.selector.adapt(&mut self.links, &member.links);
-        }
-        let new_node = NewNode { name: self.name.clone(), links: by_number(&self.links), nodeid, votes };
+        let peer = address.to_string();
+        let is_peer = |member: &&ConfNode| member.links.values().any(|link| addresses_equal(link, &peer));
+        let links =
+            listed_nodes.iter().find(is_peer).or(listed_nodes.first()).map(|member| member.links.clone());
+        let member = MemberLinks { links: links.unwrap_or_default(), management_addresses: vec![peer] };
         let readiness = session.inspect("check whether the cluster accepts this node", |_| {
+            self.choice.complete(&member)?;
+            let new_node =
+                NewNode { name: self.name.clone(), links: by_number(&self.choice.links), nodeid, votes };
             check::readiness(address, cluster.as_ref(), self.cluster, &new_node)
         })?;
         if let (true, check::Readiness::WaitingFor(blocking_nodes)) = (self.check_mode, readiness) {
@@ -242,16 +249,18 @@ impl Precheck<'_, '_> {
 
     fn token(&mut self) -> Checked {
         let text = match (&self.args.join_tokens, self.args.token.clone()) {
-            (Some(tokens), _) => {
-                let Some(encrypted) = tokens.get(&self.name).filter(|token| !token.is_empty()) else {
+            (Some(_), _) => {
+                let opened = self
+                    .session
+                    .inspect("decrypt the token", |node| play_token::open(node, self.args, &self.name))?;
+                let Some(decrypted) = opened else {
                     return missing(
                         "\"join_tokens\" has no token for this node: make sure that pve_cluster_create gets its result \
                          in \"preflight_results\", and run the play again",
                     );
                 };
-                let decrypt =
-                    |node: &Node| credential::open_join_token(node, self.cluster, &self.name, encrypted);
-                Some(self.session.inspect("decrypt the token", decrypt)?.secret)
+                self.choice.accept(decrypted.links);
+                Some(decrypted.secret)
             }
             (_, None) => self.decrypt(Kind::Token)?.map(|decrypted| decrypted.secret),
             (_, given) => given,
@@ -269,15 +278,9 @@ impl Precheck<'_, '_> {
         }
         let (&Args { nodeid, votes, .. }, deadline) = (self.args, self.session.deadline());
         let nodes_before = self.session.inspect("check the token with a member", |node| {
-            let request = join::peer_request(node, &token, &self.name, &self.links, self.check_mode)?;
+            let request = join::peer_request(node, &token, &self.name, &self.choice.links, self.check_mode)?;
             let request = PeerRequest { nodeid, votes, ..request };
-            self.selector.query_member(
-                node,
-                &SshAccess::from_token(&token),
-                request,
-                &mut self.links,
-                deadline,
-            )
+            self.choice.query_member(node, &SshAccess::from_token(&token), request, deadline)
         })?;
         let method = JoinMethod::Token(TokenJoin { token: text, nodeid, votes });
         passed(method, nodes_before)
@@ -309,8 +312,8 @@ impl Precheck<'_, '_> {
         let deadline = self.session.deadline();
         let nodes_before = self.session.inspect("check whether the member accepts this node", |node| {
             let request =
-                ssh_join.peer_request(node, self.cluster, &self.name, &self.links, self.check_mode)?;
-            self.selector.query_member(node, &ssh_join.ssh_access()?, request, &mut self.links, deadline)
+                ssh_join.peer_request(node, self.cluster, &self.name, &self.choice.links, self.check_mode)?;
+            self.choice.query_member(node, &ssh_join.ssh_access()?, request, deadline)
         })?;
         passed(JoinMethod::Ssh(ssh_join), nodes_before)
     }
@@ -325,46 +328,5 @@ impl Precheck<'_, '_> {
         self.session.inspect("decrypt the credential", |node| {
             credential::open(node, kind, self.cluster, &self.name, &encrypted).map(Some)
         })
-    }
-}
-
-/// Chooses this node's links from its facts. Holds `None` if the links were specified explicitly.
-struct LinkSelector(Option<NodeFacts>);
-
-impl LinkSelector {
-    fn new(session: &Session<'_, Output>, args: &Args) -> Self {
-        Self(args.links.as_ref().is_none_or(Vec::is_empty).then(|| session.facts.clone()))
-    }
-
-    /// Adapts the links to those of a member. By default, the node has only link 0, with the address that its name
-    /// resolves to. That default is kept if the cluster uses the same link numbers. Returns whether the links were
-    /// replaced.
-    fn adapt(&self, links: &mut Vec<LinkAddress>, member_links: &BTreeMap<u8, String>) -> bool {
-        let facts = self.0.as_ref().filter(|_| !member_links.keys().eq(by_number(links).keys()));
-        let Some(matching) = facts.and_then(|facts| check::matching_links(member_links, facts)) else {
-            return false;
-        };
-        *links = matching;
-        true
-    }
-
-    /// Asks a member whether it would admit this node, and returns the number of nodes in its node list.
-    fn query_member(
-        &self,
-        node: &Node,
-        access: &SshAccess,
-        request: PeerRequest,
-        links: &mut Vec<LinkAddress>,
-        deadline: Deadline,
-    ) -> anyhow::Result<usize> {
-        let reply = client::send(node, access, &request, deadline).or_else(|error| {
-            match error.downcast_ref::<Refused>().is_some_and(|refused| self.adapt(links, &refused.links)) {
-                true => {
-                    client::send(node, access, &PeerRequest { links: links.clone(), ..request }, deadline)
-                }
-                false => Err(error),
-            }
-        });
-        Ok(reply?.nodes)
     }
 }

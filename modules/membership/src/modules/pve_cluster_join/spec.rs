@@ -25,6 +25,11 @@ pub struct Args {
     /// own token from this mapping. A member needs none, so run the task on all nodes.
     #[option(not_secret, version_added = "1.3.0")]
     pub join_tokens: Option<BTreeMap<String, String>>,
+    /// Whether this node's token from O(join_tokens) stays valid if the join fails, so that the task can be repeated.
+    /// Otherwise the token is revoked. With the collection installed, it is always kept for a task that has C(until) or
+    /// C(retries), or is in a block with C(rescue).
+    #[option(default = false, not_secret, version_added = "1.4.0")]
+    pub keep_token: bool,
     /// V(present) makes this node a member.
     ///
     /// V(requested) generates a key pair for a single join and returns the public key in RV(join_request), for which a
@@ -54,9 +59,11 @@ pub struct Args {
     /// O(credential). If O(ssh_user) is not root, this node is admitted through that user's sudo rule, and the join
     /// continues like V(brokered).
     pub method: Option<Method>,
-    /// The corosync links of this node, which must use the same link numbers as the cluster. The default is link 0 on
-    /// the address that the node's name resolves to. If the cluster has other links, the default is this node's address
-    /// in the network of each link.
+    /// The corosync links of this node. On each link of the cluster that is not specified here or in
+    /// M(sddc.pve.pve_preflight), the node uses its address in the link's network. If it has none, and the link uses the
+    /// members' management addresses, it uses the address that its name resolves to.
+    ///
+    /// Crossed links, where one link uses the network that the cluster has on another, are refused.
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
     /// The join data for this node, encrypted for its key, from RV(sddc.pve.pve_cluster_member#module:join_data).
@@ -207,6 +214,9 @@ pub struct JoinRequest {
     /// The address that the node's name resolves to.
     #[result(returned = "if the name resolves")]
     pub address: Option<IpAddr>,
+    /// All addresses of the node, from which the member chooses its links.
+    #[result(sample = ["10.10.1.24/24", "10.10.2.24/24"], version_added = "1.4.0")]
+    pub addresses: Vec<String>,
 }
 
 /// The state of corosync after a join, for the task that has to remove the node from the cluster's node list.
@@ -306,19 +316,21 @@ const EXAMPLES: &str = r#"- name: Form a cluster without a password
   hosts: proxmox_nodes
   gather_facts: false
   tasks:
-    - name: Check each node
+    - name: Check the node
       sddc.pve.pve_preflight:
         cluster_name: prod
+        link0: "{{ pve_link0 | default(omit) }}"
+        link1: "{{ pve_link1 | default(omit) }}"
       register: checked
 
-    - name: Create the cluster, and issue a token for each new node
+    - name: Create the cluster on the first node, and issue a token for this one
       sddc.pve.pve_cluster_create:
         cluster_name: prod
-        preflight_results: "{{ groups.proxmox_nodes | map('extract', hostvars, 'checked') }}"
-      run_once: true
+        preflight_results: ["{{ checked }}"]
+      delegate_to: "{{ groups.proxmox_nodes | first }}"
       register: cluster
 
-    - name: Join the new nodes
+    - name: Join the cluster
       sddc.pve.pve_cluster_join:
         cluster_name: prod
         join_tokens: "{{ cluster.join_tokens }}"
@@ -326,7 +338,6 @@ const EXAMPLES: &str = r#"- name: Form a cluster without a password
     - name: Verify the cluster
       sddc.pve.pve_cluster_validate:
         cluster_name: prod
-        nodes: "{{ groups.proxmox_nodes }}"
 
 - name: Add a node with root's password
   hosts: node4

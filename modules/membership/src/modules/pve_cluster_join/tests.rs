@@ -8,7 +8,9 @@ mod guests;
 mod handover;
 mod issuing;
 mod join_tokens;
+mod links;
 mod peer;
+mod play_shapes;
 mod rollback;
 mod root_keys;
 mod ssh;
@@ -420,7 +422,7 @@ fn refused_join_leaves_the_node_unchanged() {
     assert_refused(
         &|fake| with_peer(fake, two_links.clone(), one_node().1),
         api_args(),
-        "all nodes need the same links",
+        "has no address in the network of link 1",
     );
 }
 

@@ -33,7 +33,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
 fn admit(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
     let nodes = args.nodes.iter().map(spec::NodeArgs::to_new_node).collect();
     let for_pvecm = args.state == State::Prepared;
-    let request = Request { cluster_name: args.cluster_name.clone(), nodes, requester_key: None, for_pvecm };
+    let mut request =
+        Request { cluster_name: args.cluster_name.clone(), nodes, requester_key: None, for_pvecm };
     let target = request.target();
     let mut session = Session::begin(node, args.timeout, check_mode, Request::KIND, |_| target)?;
     session.audit = args.audit;
@@ -46,6 +47,8 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
         format!("member {:?} cannot admit {} to {cluster:?}", session.facts.node, request.names().join(", "));
     let plan = plan::plan(&session.facts, args).map_err(|problems| session.refusal(&context, &problems))?;
     let decision = plan.decision;
+    request.nodes = plan.nodes;
+    session.warnings.extend(plan.warnings);
     if for_pvecm && decision.incompatible_options.is_empty() {
         return Ok(session
             .outcome(false, format!("corosync.conf of {cluster:?} is already suitable for more nodes")));

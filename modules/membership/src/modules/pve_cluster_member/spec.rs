@@ -16,6 +16,11 @@ use serde_json::{Map, Value};
 use crate::admission::NewNode;
 use crate::leave::removal::IGNORABLE;
 
+const CHOICES_OF_IGNORE: [&str; 5] = {
+    let [node_answers, replication, ceph_services, login_key] = IGNORABLE;
+    [node_answers, replication, ceph_services, login_key, crate::link_networks::CHECK_ID]
+};
+
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
@@ -43,7 +48,8 @@ pub struct Args {
     /// in the backup copy. The module refuses to remove a node that has any other guest. Used with O(state=absent).
     #[option(default = [], max_items = limits::GUESTS)]
     pub guests: Vec<u32>,
-    /// Checks to ignore with O(state=absent).
+    /// Checks to ignore. V(link-networks) admits a node whose links are crossed, so that one link uses the network that
+    /// this member has on another. The other checks are for O(state=absent).
     ///
     /// V(node-answers): a host responds at one of the node's addresses, but you know that it is a different host.
     ///
@@ -52,7 +58,7 @@ pub struct Args {
     /// V(ceph-services): the node has Ceph daemons. Nodes with OSDs must still be removed one at a time.
     ///
     /// V(login-key): this task logged in with one of the node's SSH keys, which will no longer work afterwards.
-    #[option(choices = IGNORABLE, default = [])]
+    #[option(choices = CHOICES_OF_IGNORE, default = [])]
     pub ignore: Vec<String>,
     /// IDs of the refusals that the caller resolves before the removal, for example by separating the nodes. They are
     /// not reported. Used only in check mode, with O(state=absent).
@@ -87,6 +93,11 @@ pub struct NodeArgs {
     pub name: String,
     /// Address of link 0, used if O(nodes[].links) is not specified.
     pub address: Option<String>,
+    /// The node's addresses with their prefix lengths, from RV(sddc.pve.pve_cluster_join#module:join_request). If
+    /// O(nodes[].links) is not specified, the node uses its address in the network of each link, and O(nodes[].address)
+    /// is only its management address.
+    #[option(default = [], version_added = "1.4.0")]
+    pub addresses: Vec<String>,
     /// The node's links. Their numbers must match those of the cluster's links.
     #[option(options = LINK)]
     pub links: Option<Vec<LinkAddress>>,
@@ -262,13 +273,7 @@ const EXAMPLES: &str = r#"- name: Add a node, with any guests that it has
     - name: Admit the node on a member
       sddc.pve.pve_cluster_member:
         cluster_name: prod
-        nodes:
-          - name: "{{ request.join_request.name }}"
-            public_key: "{{ request.join_request.public_key }}"
-            # The same link numbers as the cluster's.
-            links:
-              - {number: 0, address: 10.10.1.24}
-              - {number: 1, address: 10.10.2.24}
+        nodes: ["{{ request.join_request }}"]
       delegate_to: node1
       register: admitted
 

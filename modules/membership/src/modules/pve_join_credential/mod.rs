@@ -200,6 +200,7 @@ fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) ->
         from: if args.from.is_empty() { replaced_sources } else { args.from.clone() },
         for_pvecm: args.r#type == Kind::SshKey,
         is_audit_optional: args.audit == AuditPolicy::BestEffort,
+        recipient: None,
     };
     let kind_name = if options.for_pvecm { "key" } else { "token" };
     let problems =

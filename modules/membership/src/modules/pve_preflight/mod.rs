@@ -11,10 +11,15 @@ use formats::finding::{Finding, Status, fatal_lines, unaccepted_warning_lines};
 use host::Node;
 use module_support::steps::Steps;
 use observe::gather::gather;
+use operation::{Journal, Operation, State};
 
+use crate::create;
 use crate::credential::seal;
 use crate::preflight::{self, Purpose, Requirements};
 use spec::{Args, Output};
+
+/// How long to wait for another task that is creating the cluster on this node.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The module's specification and entry point.
 pub static MODULE: Module<Node, Output> =
@@ -22,9 +27,37 @@ pub static MODULE: Module<Node, Output> =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
+    let creation = latest_creation(node);
+    let result = inspect(node, args.clone());
+    // Another host's task may create the cluster on this node at any moment, which restarts /etc/pve.
+    match latest_creation(node) {
+        Some((id, state))
+            if result.is_err() && (creation != Some((id.clone(), state)) || is_creating(node)) =>
+        {
+            // If the creation has failed, its own task reports that.
+            let _ = operation::follow(node, &id, CREATION_TIMEOUT);
+            inspect(node, args)
+        }
+        _ => result,
+    }
+}
+
+fn inspect(node: &Node, args: Args) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
     let facts = steps.run(node, "gather facts", || gather(node, Duration::from_secs(args.timeout)));
     check(node, args, &facts, steps)
+}
+
+/// Returns the ID and state of the latest operation that creates a cluster on this node.
+fn latest_creation(node: &Node) -> Option<(String, State)> {
+    let journal =
+        Journal::all(node).ok()?.into_iter().rfind(|journal| journal.kind == create::Request::KIND)?;
+    Some((journal.id, journal.state))
+}
+
+fn is_creating(node: &Node) -> bool {
+    operation::running(node)
+        .is_ok_and(|running| running.is_some_and(|journal| journal.kind == create::Request::KIND))
 }
 
 /// Runs the checks on facts that have just been gathered.
@@ -33,7 +66,9 @@ pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -
     let purpose = purpose(args.purpose.unwrap_or(Purpose::Join), facts, &args.cluster_name);
     let is_report_only = args.report_only;
     let own_name = args.node.clone().unwrap_or_else(|| facts.node.clone());
-    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own_name, facts);
+    let links = nodes::requested_links(&args, facts)?;
+    let ignored = [&args.ignore[..], &args.skip].concat();
+    let nodes = nodes::complete(args.nodes.take().unwrap_or_default(), &own_name, &links, facts);
     let advisory = if nodes.has_only_names { advisory_checks(&args) } else { Vec::new() };
     let requirements = Requirements {
         own_name,
@@ -53,10 +88,20 @@ pub fn check(node: &Node, mut args: Args, facts: &NodeFacts, mut steps: Steps) -
     let is_member = is_member(facts, &requirements.cluster_name);
     // Only a join with a token needs the key, and pve_cluster_create reports if it is missing.
     let public_key = seal::permanent_public_key(node).unwrap_or_default();
-    let output = Output { checks, ok, is_member, node: facts.node.clone(), public_key };
-    let result = match ok || is_report_only {
-        true => Ok(Outcome::unchanged(msg).returning(output)),
-        false => Err(Failure::new(msg).returning(output)),
+    let output = Output {
+        checks,
+        ok,
+        is_member,
+        node: facts.node.clone(),
+        public_key,
+        links,
+        facts: Some(facts.clone().into()),
+        ignored,
+    };
+    let result = if ok || is_report_only {
+        Ok(Outcome::unchanged(msg).returning(output))
+    } else {
+        Err(Failure::new(msg).returning(output))
     };
     steps.finish(node, result)
 }

@@ -3,6 +3,8 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
+use formats::corosync_conf::LinkAddress;
+use formats::excerpts::JoiningFacts;
 use formats::finding::Finding;
 use formats::inventory::DesiredNode;
 use module_support::limits;
@@ -24,6 +26,35 @@ pub struct Args {
     /// If addresses are given, the nodes must also be able to reach each other, and their links are compared.
     #[option(options = NAMED_NODE, shorthand = "name", max_items = limits::NODES)]
     pub nodes: Option<Vec<DesiredNode>>,
+    /// This node's address on corosync link 0, such as V(10.10.1.21) or V(10.10.1.21,priority=20), or the network in which
+    /// it has that address, such as V(10.10.1.0/24). The result passes the links on to M(sddc.pve.pve_cluster_create) and
+    /// M(sddc.pve.pve_cluster_join).
+    ///
+    /// By default, a joining node uses its address in the network of each of the cluster's links, and a new cluster has
+    /// link 0 on the addresses that the nodes' names resolve to.
+    #[option(version_added = "1.4.0")]
+    pub link0: Option<String>,
+    /// Like O(link0), for link 1.
+    #[option(version_added = "1.4.0")]
+    pub link1: Option<String>,
+    /// Like O(link0), for link 2.
+    #[option(version_added = "1.4.0")]
+    pub link2: Option<String>,
+    /// Like O(link0), for link 3.
+    #[option(version_added = "1.4.0")]
+    pub link3: Option<String>,
+    /// Like O(link0), for link 4.
+    #[option(version_added = "1.4.0")]
+    pub link4: Option<String>,
+    /// Like O(link0), for link 5.
+    #[option(version_added = "1.4.0")]
+    pub link5: Option<String>,
+    /// Like O(link0), for link 6.
+    #[option(version_added = "1.4.0")]
+    pub link6: Option<String>,
+    /// Like O(link0), for link 7.
+    #[option(version_added = "1.4.0")]
+    pub link7: Option<String>,
     /// This node's name in O(nodes). Defaults to the host name up to the first dot.
     #[option(internal)]
     pub node: Option<String>,
@@ -110,6 +141,17 @@ pub struct Output {
     /// private SSH host key, and is C(null) if that cannot be read.
     #[result(version_added = "1.3.0")]
     pub public_key: Option<String>,
+    /// The links that O(link0) and the following options specify.
+    #[serde(default)]
+    #[result(kind = Dict, sample = r#"[{"number": 1, "address": "10.10.2.21"}]"#, version_added = "1.4.0")]
+    pub links: Vec<LinkAddress>,
+    /// The facts with which M(sddc.pve.pve_cluster_create) plans the node's join.
+    #[result(internal, kind = Dict)]
+    pub facts: Option<JoiningFacts>,
+    /// The IDs in O(ignore) and O(skip), which also apply to the comparisons of M(sddc.pve.pve_cluster_create).
+    #[serde(default)]
+    #[result(internal)]
+    pub ignored: Vec<String>,
 }
 
 const FILE: &[Opt] = &[
@@ -126,7 +168,7 @@ pub static SPEC: Spec = Spec {
     examples: EXAMPLES,
     notes: NOTES,
     seealso: &[
-        SeeAlso::Module("sddc.pve.pve_cluster_create", "Takes the results of all nodes, and creates the cluster."),
+        SeeAlso::Module("sddc.pve.pve_cluster_create", "Takes the results, and creates the cluster."),
         SeeAlso::Module("sddc.pve.pve_cluster_info", "Returns the facts that the checks evaluate."),
     ],
     requirements: &[REQUIRES_ROOT],
@@ -140,7 +182,7 @@ pub static SPEC: Spec = Spec {
             "A check that could not be performed is reported as such and counts as failed.",
             "Unless O(nodes) contains addresses, problems that do not prevent a join, such as an unsynchronised clock, \
              are only warnings.",
-            "To form a cluster, run the module on every node, register its result, and pass all results to \
+            "To form a cluster, run the module on every node, register its result, and pass it to \
              M(sddc.pve.pve_cluster_create). Only O(cluster_name) is needed for that.",
         ],
     )
@@ -165,13 +207,20 @@ const NAMED_NODE: &[Opt] = &{
 /// The notes that precede the table of checks.
 const NOTES: &[&str] = &[
     "The checks cover everything that C(PVE::Cluster::Setup::assert_joinable) in pve-cluster checks, and more. Those \
-     that compare the nodes' clocks, versions and machine IDs run only in the role P(sddc.pve.cluster#role).",
+     that compare the nodes run in the role P(sddc.pve.cluster#role). In other plays, M(sddc.pve.pve_cluster_create) \
+     compares the nodes' links, versions, clocks and SSH host keys.",
 ];
 
 const EXAMPLES: &str = r#"- name: Check each node on its own
   sddc.pve.pve_preflight:
     cluster_name: prod
   register: checked
+
+- name: Check each node, and choose its addresses for two corosync links
+  sddc.pve.pve_preflight:
+    cluster_name: prod
+    link0: 10.10.1.0/24
+    link1: 10.10.2.0/24
 
 - name: Check the nodes of an inventory group
   sddc.pve.pve_preflight:

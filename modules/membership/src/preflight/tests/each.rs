@@ -197,7 +197,7 @@ const CASES: &[Case] = &[
     Case("services-enabled", Fresh, no_setup, |fake, _| fake.machine().stop("pvestatd.service")),
     Case("links-connected", Member, add_joining_node, |fake, _| fake.machine().down_links = [(0, 2)].into()),
     Case("authkey-fits", Member, no_setup, |fake, _| fake.write("/etc/corosync/authkey", [7; 100])),
-    Case("no-qdevice", Member, no_setup, |fake, _| {
+    Case("no-qdevice", Member, add_joining_node, |fake, _| {
         let device = "device {\n    model: net\n  }\n  provider: corosync_votequorum";
         fake.write(
             "/etc/pve/corosync.conf",

@@ -47,9 +47,13 @@ fn embed<R: Returns<Shared = Timing>>(
         Ok(Outcome { changed, msg, diff, warnings, output, shared }) => {
             Ok(Outcome { changed, msg, diff, warnings, output: output.map(wrap), shared })
         }
-        Err(Failure { msg, warnings, output, shared }) => {
-            Err(Failure { msg, warnings, output: output.map(|output| Box::new(wrap(*output))), shared })
-        }
+        Err(Failure { msg, changed, warnings, output, shared }) => Err(Failure {
+            msg,
+            changed,
+            warnings,
+            output: output.map(|output| Box::new(wrap(*output))),
+            shared,
+        }),
     }
 }
 

@@ -435,7 +435,7 @@ fn omitted_links_are_derived_from_the_clusters_links() {
         conf.replace("  ip_version", "  interface {\n    linknumber: 1\n  }\n  ip_version"),
     );
     let args = ssh_args("token", &joiner, &member);
-    assert!(msg(&call(&joiner, args.clone())).contains("all nodes need the same links"));
+    assert!(msg(&call(&joiner, args.clone())).contains("has no address in the network of link 1"));
     add_second_network(&joiner);
     let result = call(&joiner, args);
     assert_eq!(result.get("changed"), Some(&json!(true)), "{}", msg(&result));

@@ -15,7 +15,14 @@ use crate::modules::{pve_join_credential, pve_join_credential_info};
 pub(super) fn member() -> Arc<Fake> {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
     fake.write("/etc/pve/priv/authorized_keys", "ssh-rsa AAAAcluster root@pve1\n");
+    link_root_keys(&fake);
     Arc::new(fake)
+}
+
+/// Makes sshd read the cluster's keys, as Proxmox VE does.
+pub(super) fn link_root_keys(fake: &Fake) {
+    std::fs::create_dir_all(fake.path("/root/.ssh")).unwrap();
+    std::os::unix::fs::symlink(formats::root_keys::SHARED, fake.path(tools::sshd::AUTHORIZED_KEYS)).unwrap();
 }
 
 pub(super) fn issue(member: &Fake, extra_args: Value) -> Map<String, Value> {

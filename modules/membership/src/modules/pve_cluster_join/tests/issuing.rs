@@ -176,6 +176,7 @@ fn token_lists_each_member_with_one_host_key() {
     const RSA: &str = "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAAQA=";
     let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
     let member = Fake::member("pve1", "10.88.0.11", &conf);
+    super::credentials::link_root_keys(&member);
     member.write("/etc/pve/priv/authorized_keys", "");
     member.write("/etc/ssh/ssh_host_rsa_key.pub", RSA);
     member.write("/etc/pve/nodes/pve2/ssh_known_hosts", format!("pve2 {RSA}\n"));

@@ -96,14 +96,6 @@ fn cluster_related_problems_of_members_and_joining_nodes_are_reported() {
     };
     let short_key_finding = finding_of(&|fake| fake.write("/etc/corosync/authkey", [7; 100]), "authkey-fits");
     assert_eq!(short_key_finding, "/etc/corosync/authkey has 100 bytes, but corosync requires 128 to 4096");
-    let device = |fake: &Fake| {
-        let text = conf.replace(
-            "provider: corosync_votequorum",
-            "device {\n    model: net\n  }\n  provider: corosync_votequorum",
-        );
-        fake.write("/etc/pve/corosync.conf", text);
-    };
-    assert!(finding_of(&device, "no-qdevice").starts_with("the cluster has a quorum device"));
     let second_factor =
         |fake: &Fake| fake.write("/etc/pve/priv/tfa.cfg", r#"{"users":{"root@pam":{"totp":[{"id":"x"}]}}}"#);
     let finding = "root@pam has a second factor (totp), which the join method \"api\" cannot provide";

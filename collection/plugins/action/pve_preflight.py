@@ -1,0 +1,42 @@
+# Copyright: the sddc.pve contributors
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Records a node's name and membership for the other tasks of a user's play."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ansible.errors import AnsibleConnectionFailure
+from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
+from ansible_collections.sddc.pve.plugins.plugin_utils._formation import (
+    founder_record,
+    is_users_task,
+    node_name_record,
+    target_host,
+)
+
+
+class ActionModule(BinaryAction):
+    """Action plugin for pve_preflight."""
+
+    def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
+        """Run the module. If the node is a member, no other host of the play may create the cluster."""
+        if not is_users_task(task_vars):
+            return super()._run_module(task_vars)
+        host = target_host(self._task, task_vars)
+        try:
+            result = super()._run_module(task_vars)
+        except AnsibleConnectionFailure as error:
+            # The message is all that pve_cluster_create learns about an unreachable host.
+            raise AnsibleConnectionFailure(f"{host}: {error}") from None
+        if name := result.get("node"):
+            node_name_record(host).remove()
+            node_name_record(host).propose(name)
+            founder = founder_record(self._task, [])
+            if result.get("is_member"):
+                founder.propose(host)
+            elif founder.read() == host:
+                # The play has reset the node since its last check.
+                founder.remove()
+        return result

@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Tests what the action plugins tell the four modules about a user's play."""
+
+import json
+
+import pytest
+import scripted_nodes
+from scripted_nodes import NODES
+
+ALL_RESULTS = "{{ groups.proxmox_nodes | map('extract', hostvars, 'checked') }}"
+PREFLIGHT = {"sddc.pve.pve_preflight": {"cluster_name": "prod"}, "register": "checked"}
+STANDALONE = {f"pve_preflight {host}": {"node": f"node-{host}", "is_member": False} for host in NODES}
+
+
+def create(results=("{{ checked }}",), **keywords):
+    return {"sddc.pve.pve_cluster_create": {"cluster_name": "prod", "preflight_results": results}, **keywords}
+
+
+@pytest.fixture
+def play(tmp_path):
+    def run(tasks, results=None, offline=(), **keywords):
+        collection = scripted_nodes.install(tmp_path)
+        own = {"hosts": "proxmox_nodes", "gather_facts": False, "tasks": tasks, **keywords}
+        (tmp_path / "own.yml").write_text(json.dumps([own]))
+        # Tasks in the collection's own playbooks count as the collection's.
+        (collection / "playbooks/own.yml").write_text(
+            json.dumps([{"ansible.builtin.import_playbook": str(tmp_path / "own.yml")}])
+        )
+        return scripted_nodes.run(tmp_path, "own", STANDALONE | (results or {}), offline=offline)
+
+    return run
+
+
+def founders(run):
+    calls = [(host, args) for module, host, args in run.calls if module == "pve_cluster_create"]
+    return {host: args.get("other_founder") or args.get("is_only_founder") for host, args in calls}
+
+
+def test_only_the_first_host_may_create_the_cluster_if_the_task_is_not_delegated(play):
+    assert founders(play([PREFLIGHT, create()], serial=1)) == {"pve1": True, "pve2": "pve1", "pve3": "pve1"}
+
+
+def test_founder_that_the_play_chooses_need_not_be_the_first_host(play):
+    run = play([PREFLIGHT, create(ALL_RESULTS, run_once=True, delegate_to="pve2")])
+    assert founders(run) == {"pve2": True}
+
+
+def test_module_chooses_the_founder_if_all_hosts_pass_all_results(play):
+    assert founders(play([PREFLIGHT, create(ALL_RESULTS)])) == dict.fromkeys(NODES)
+
+
+def test_new_first_host_does_not_create_a_cluster_that_another_host_is_in(play):
+    member = {"pve_preflight pve3": {"node": "pve3", "is_member": True}}
+    assert founders(play([PREFLIGHT, create(delegate_to="pve1")], member)) == {"pve1": "pve3"}
+
+
+def test_validation_learns_the_node_names_and_the_hosts_that_have_dropped_out(play):
+    validate = {"sddc.pve.pve_cluster_validate": {"nodes": NODES}, "run_once": True}
+    run = play([PREFLIGHT, validate], offline=["pve3"])
+    assert run.arguments("pve_cluster_validate", "failed_hosts") == [["pve3"]]
+    assert run.arguments("pve_cluster_validate", "host_aliases") == [
+        {"pve1": "node-pve1", "pve2": "node-pve2"}
+    ]
+    assert "pve3: no route to host" in run.output
+
+
+def test_token_is_kept_only_for_a_join_that_may_be_repeated(play):
+    join = {"sddc.pve.pve_cluster_join": {"join_tokens": {"pve1": "token"}}}
+    run = play([join, {**join, "retries": 2}, {"block": [join], "rescue": [join]}], hosts="pve1")
+    assert run.arguments("pve_cluster_join", "keep_token") == [None, True, True]
+
+
+@pytest.mark.parametrize(("links", "warns"), [([], True), ([{"number": 1}], False)])
+def test_link_variable_that_the_play_does_not_pass_on_causes_a_warning(play, links, warns):
+    results = {"pve_cluster_create": {"changed": True}, "pve_preflight": {"links": links}}
+    run = play([PREFLIGHT, create()], results, hosts="pve1", vars={"pve_link1": "192.0.2.1"})
+    assert ("the inventory sets pve_link1" in run.output) == warns

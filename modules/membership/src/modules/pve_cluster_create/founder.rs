@@ -1,0 +1,88 @@
+//! Decides whether this node may create the cluster, and with which links. Performs no I/O.
+//!
+//! Standalone nodes share no state, so they cannot see each other create a cluster. Instead, every node that gets the same
+//! results arrives at the same founder.
+
+use formats::corosync_conf::{LinkAddress, by_number};
+use formats::facts::NodeFacts;
+use module_support::session::{links_or_default, own_address};
+
+use super::checked::{CheckedNode, CheckedNodes};
+use super::spec::Args;
+use crate::link_networks::{self, MemberLinks};
+
+/// Returns the reason why creating the cluster on this node could lead to a second cluster of that name.
+pub(super) fn problem(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) -> Option<String> {
+    let own_name = &facts.node;
+    let cluster = &args.cluster_name;
+    let second_cluster = format!("but this task runs on {own_name}, which would create a second cluster");
+    if let Some(member) = checked.nodes.iter().find(|node| node.result.is_member && node.name() != own_name) {
+        return Some(format!(
+            "{} is already a member of {cluster:?}, {second_cluster}: run it only on a member, for example by putting a \
+             member first in the inventory group",
+            member.name()
+        ));
+    }
+    if let Some(host) = &args.other_founder {
+        return Some(format!(
+            "in this play, {host} creates {cluster:?} or is already a member of it, {second_cluster}: delegate it to \
+             {host}, or give separate clusters different names"
+        ));
+    }
+    if args.is_only_founder || checked.find(own_name).is_none() {
+        return None;
+    }
+    // A node with guests cannot join with a token.
+    let founder = checked.nodes.iter().find(|node| node.guests().is_some()).or(checked.nodes.first())?.name();
+    (founder != own_name).then(|| {
+        format!(
+            "according to \"preflight_results\", {founder} creates the cluster, {second_cluster}: run it only on \
+             {founder}, with delegate_to. To create the cluster on {own_name}, put its result first"
+        )
+    })
+}
+
+/// Returns the links of a new cluster's first node. Unless they were specified for it, the node uses the networks that
+/// were specified for another node, whose task may be the first to arrive.
+pub(super) fn links(
+    facts: &NodeFacts,
+    checked: &CheckedNodes,
+    args: &Args,
+) -> Result<Vec<LinkAddress>, Vec<String>> {
+    if args.links.as_ref().is_some_and(|links| !links.is_empty()) {
+        return Ok(links_or_default(args.links.clone(), facts));
+    }
+    let has_links = |node: &&CheckedNode| !node.result.links.is_empty();
+    let mut links =
+        match checked.find(&facts.node).filter(has_links).or_else(|| checked.nodes.iter().find(has_links)) {
+            None => Vec::new(),
+            Some(own) if own.name() == facts.node => own.result.links.clone(),
+            Some(other) => links_like(facts, other)?,
+        };
+    let address = own_address(facts);
+    if links.iter().all(|link| link.number != 0) {
+        links.insert(0, LinkAddress { number: 0, address, priority: None });
+    }
+    Ok(links)
+}
+
+fn links_like(facts: &NodeFacts, other: &CheckedNode) -> Result<Vec<LinkAddress>, Vec<String>> {
+    let requested = &other.result.links;
+    let management_addresses = other.facts.iter().map(own_address).collect();
+    let (mut links, gaps) = link_networks::complete(
+        facts,
+        &[],
+        &MemberLinks { links: by_number(requested), management_addresses },
+    );
+    if !gaps.is_empty() {
+        return Err(gaps
+            .iter()
+            .map(|gap| gap.describe(&facts.node, "the option \"links\" of this task"))
+            .collect());
+    }
+    for link in &mut links {
+        link.priority =
+            requested.iter().find(|other| other.number == link.number).and_then(|other| other.priority);
+    }
+    Ok(links)
+}

@@ -1,0 +1,42 @@
+//! Serialises the tasks that several hosts delegate to this node, and keeps them apart from the joins that it admits.
+//!
+//! The first member has no quorum while the second node joins, so it can neither issue a token nor tell that state from a
+//! failure.
+
+use std::time::Duration;
+
+use host::{Deadline, Lock, Node, Progress};
+use observe::membership_state::MembershipState;
+
+use super::checked::CheckedNodes;
+use crate::admission::join_lock;
+
+/// The longest total wait, as for a joining node.
+const MAX_WAIT: Duration = Duration::from_secs(3600);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Waits until no node is joining, apart from the checked ones, and returns the lock that keeps further admissions out.
+/// Each join may take `timeout`. After that, the wait ends, and the plan reports what is in the way.
+pub(super) fn take(node: &Node, checked: &CheckedNodes, timeout: Duration) -> anyhow::Result<Lock> {
+    tools::names::ensure_root(node)?;
+    let deadline = Deadline::after(node, MAX_WAIT);
+    let mut awaited = (Vec::new(), deadline);
+    deadline.wait(node, "other nodes to finish joining", POLL_INTERVAL, || {
+        let lock = join_lock::lock_admissions(node, deadline)?;
+        // If the cluster cannot be read, its facts give the reason.
+        let mut joining = joining_nodes(node).unwrap_or_default();
+        joining.retain(|name| checked.find(name).is_none());
+        if joining != awaited.0 {
+            awaited = (joining.clone(), Deadline::after(node, timeout));
+        }
+        if awaited.1.is_expired(node) || joining.is_empty() && !join_lock::is_admitting(node)? {
+            return Ok(Progress::Done(lock));
+        }
+        Ok(Progress::Pending(format!("{} is joining", joining.join(", "))))
+    })
+}
+
+fn joining_nodes(node: &Node) -> anyhow::Result<Vec<String>> {
+    let Some(conf) = observe::shared_conf_if_mounted(node)? else { return Ok(Vec::new()) };
+    join_lock::other_joining_nodes(node, &MembershipState::from_conf(&conf), &tools::names::own_name(node)?)
+}
