@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,11 +13,12 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryActi
 from ansible_collections.sddc.pve.plugins.plugin_utils._formation import (
     founder_record,
     is_users_task,
+    preflight_record,
     target_host,
 )
 from ansible_collections.sddc.pve.plugins.plugin_utils._strategy import UNSYNCHRONISED_STRATEGIES
 
-LINK_VARIABLES = ["pve_links", *(f"pve_link{number}" for number in range(8))]
+MAX_LINKS = 8
 
 
 def preflight_results(arguments: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -31,31 +33,42 @@ class ActionModule(BinaryAction):
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module, and warn if the play has not passed on the links that the inventory sets."""
         result = super()._run_module(task_vars)
-        arguments = self._task.args
-        results = preflight_results(arguments)
-        has_links = arguments.get("links") or any(entry.get("links") for entry in results)
-        unused = [name for name in LINK_VARIABLES if name in task_vars]
-        if results and unused and not has_links and result.get("changed"):
+        is_new_cluster = result.get("changed") and result.get("config_version") in {None, 1}
+        if is_new_cluster and (unused := self._unused_links(task_vars)):
             result.setdefault("warnings", []).append(
-                f"the inventory sets {', '.join(unused)}, but the modules do not read variables: pass the "
-                "links to pve_preflight as link0, link1 and so on. To change the links of an existing "
+                f"the inventory sets link {', '.join(unused)}, but the modules do not read variables: pass "
+                "the links to pve_preflight as link0, link1 and so on. To change the links of an existing "
                 "cluster, run sddc.pve.links"
             )
         return result
 
     def add_arguments(self, arguments: dict[str, Any], task_vars: Mapping[str, Any]) -> None:
-        """Tell the module which host creates the cluster: the first one on which the task runs."""
+        """Tell the module which host creates the cluster, and how its own preflight went."""
         super().add_arguments(arguments, task_vars)
         # A caller that uses the nodes' locks has chosen the founder itself.
         if not is_users_task(task_vars) or arguments.get("claim"):
             return
-        nodes = [str(result.get("node")) for result in preflight_results(arguments)]
-        if len(nodes) > 1 and self._runs_on_every_host(task_vars):
-            # The module chooses from the results, which does not depend on which host is the fastest.
-            return
         host = target_host(self._task, task_vars)
-        founder = founder_record(self._task, nodes).propose(host)
-        arguments.update({"is_only_founder": True} if founder == host else {"other_founder": founder})
+        if own_preflight := preflight_record(self._task, host).read():
+            arguments["own_preflight"] = json.loads(own_preflight)
+        results = preflight_results(arguments)
+        # The module's own choice from the results does not depend on which host is the fastest.
+        module_chooses = len(results) > 1 and self._runs_on_every_host(task_vars)
+        candidate = str(results[0].get("node")) if module_chooses else host
+        if (founder := founder_record(self._task).propose(candidate)) != candidate:
+            arguments["other_founder"] = founder
+        elif not module_chooses:
+            arguments["is_only_founder"] = True
+
+    def _unused_links(self, task_vars: Mapping[str, Any]) -> list[str]:
+        """Return the numbers of the links that the host's variables set, and that the task was not given."""
+        results = preflight_results(self._task.args)
+        given = [link for source in (self._task.args, *results) for link in source.get("links") or []]
+        networks = self._templar.template(task_vars.get("pve_links"))
+        wanted = {str(number) for number in range(MAX_LINKS) if f"pve_link{number}" in task_vars}
+        wanted.update(map(str, networks if isinstance(networks, Mapping) else []))
+        unused = wanted - {str(link.get("number")) for link in given if isinstance(link, Mapping)}
+        return sorted(unused) if results else []
 
     def _runs_on_every_host(self, task_vars: Mapping[str, Any]) -> bool:
         """Return whether the play has several hosts, and does not choose one of them for this task."""

@@ -1,10 +1,11 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Records a node's name and membership for the other tasks of a user's play."""
+"""Records what a node's preflight has found, for the other tasks of a user's play."""
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 from ansible.errors import AnsibleConnectionFailure
@@ -13,6 +14,7 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._formation import (
     founder_record,
     is_users_task,
     node_name_record,
+    preflight_record,
     target_host,
 )
 
@@ -30,10 +32,11 @@ class ActionModule(BinaryAction):
         except AnsibleConnectionFailure as error:
             # The message is all that pve_cluster_create learns about an unreachable host.
             raise AnsibleConnectionFailure(f"{host}: {error}") from None
+        summary = {"ok": bool(result.get("ok", not result.get("failed"))), "links": result.get("links", [])}
+        preflight_record(self._task, host).replace(json.dumps(summary))
         if name := result.get("node"):
-            node_name_record(host).remove()
-            node_name_record(host).propose(name)
-            founder = founder_record(self._task, [])
+            node_name_record(host).replace(name)
+            founder = founder_record(self._task)
             if result.get("is_member"):
                 founder.propose(host)
             elif founder.read() == host:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -34,7 +35,7 @@ def target_host(task: Any, task_vars: Mapping[str, Any]) -> str:
 
 
 class Record:
-    """A text that the first process to write it decides. A symbolic link is created atomically."""
+    """A short text that all processes can read. It is stored as a symbolic link, which appears atomically."""
 
     def __init__(self, *key: Any) -> None:
         """Select the record with this key."""
@@ -54,18 +55,25 @@ class Record:
             self._path.symlink_to(text)
         return self.read() or text
 
+    def replace(self, text: str) -> None:
+        """Write the text, whether or not the record exists."""
+        temporary = self._path.with_suffix(f".{os.getpid()}")
+        temporary.symlink_to(text)
+        temporary.replace(self._path)
+
     def remove(self) -> None:
         """Remove the record."""
         self._path.unlink(missing_ok=True)
 
 
-def founder_record(task: Any, nodes: list[str]) -> Record:
-    """Return the record of the host that creates the task's cluster in this play, or is a member of it.
+def founder_record(task: Any) -> Record:
+    """Return the record of the host that creates the task's cluster in this play, or is a member of it."""
+    return Record("founder", task_id(task.get_play()), str(task.args.get("cluster_name")))
 
-    A task that lists several nodes defines its cluster itself, so the same name may be used for other nodes.
-    """
-    cluster = sorted(nodes) if len(nodes) > 1 else []
-    return Record("founder", task_id(task.get_play()), str(task.args.get("cluster_name")), cluster)
+
+def preflight_record(task: Any, host: str) -> Record:
+    """Return the record of a host's latest preflight in this play: its fields `ok` and `links`, as JSON."""
+    return Record("preflight", task_id(task.get_play()), host)
 
 
 def node_name_record(host: str) -> Record:

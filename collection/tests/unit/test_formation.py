@@ -49,6 +49,21 @@ def test_module_chooses_the_founder_if_all_hosts_pass_all_results(play):
     assert founders(play([PREFLIGHT, create(ALL_RESULTS)])) == dict.fromkeys(NODES)
 
 
+@pytest.mark.parametrize("run_once", [True, False])
+def test_later_batch_does_not_create_the_cluster_again(play, run_once):
+    results = "{{ ansible_play_batch | map('extract', hostvars, 'checked') }}"
+    run = play([PREFLIGHT, create(results, run_once=run_once)], serial=2)
+    assert founders(run)["pve3"] in {"pve1", "node-pve1"}
+
+
+def test_delegated_task_learns_the_outcome_of_the_founders_own_preflight(play):
+    failed = {"pve_preflight pve1": {"failed": True, "ok": False, "links": [{"number": 1}]}}
+    run = play([PREFLIGHT, create(delegate_to="pve1")], failed)
+    assert (
+        run.arguments("pve_cluster_create", "own_preflight") == [{"ok": False, "links": [{"number": 1}]}] * 2
+    )
+
+
 def test_new_first_host_does_not_create_a_cluster_that_another_host_is_in(play):
     member = {"pve_preflight pve3": {"node": "pve3", "is_member": True}}
     assert founders(play([PREFLIGHT, create(delegate_to="pve1")], member)) == {"pve1": "pve3"}
@@ -74,4 +89,4 @@ def test_token_is_kept_only_for_a_join_that_may_be_repeated(play):
 def test_link_variable_that_the_play_does_not_pass_on_causes_a_warning(play, links, warns):
     results = {"pve_cluster_create": {"changed": True}, "pve_preflight": {"links": links}}
     run = play([PREFLIGHT, create()], results, hosts="pve1", vars={"pve_link1": "192.0.2.1"})
-    assert ("the inventory sets pve_link1" in run.output) == warns
+    assert ("the inventory sets link 1" in run.output) == warns

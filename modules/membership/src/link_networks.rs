@@ -3,7 +3,7 @@
 //! Corosync accepts any address on any link, and a link between two networks works as long as both are up. Such a link
 //! fails with either network, so the cluster only seems to have a dedicated or a redundant link.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -91,13 +91,21 @@ pub fn complete(
         let is_free = |address: &str| !links.iter().any(|link| addresses_equal(&link.address, address));
         let mut candidates = addresses_near(facts, &[member_address]);
         candidates.retain(|candidate| is_free(candidate));
+        // A wide management network may contain a dedicated one.
+        let prefix =
+            |address: &str| facts.addresses.iter().find(|own| own.address == address).map(|own| own.prefix);
+        let longest_prefix = candidates.iter().filter_map(|candidate| prefix(candidate)).max();
+        let is_dedicated = member.is_dedicated(member_address);
+        candidates.retain(|candidate| !is_dedicated || prefix(candidate) == longest_prefix);
         let address = match candidates[..] {
             [address] => address,
-            _ if candidates.iter().any(|candidate| addresses_equal(candidate, &name_address)) => {
+            _ if !is_dedicated
+                && candidates.iter().any(|candidate| addresses_equal(candidate, &name_address)) =>
+            {
                 &name_address
             }
             // The management addresses may be in different networks. `pvecm add` uses them by default too.
-            [] if !member.is_dedicated(member_address) && is_free(&name_address) => &name_address,
+            [] if !is_dedicated && is_free(&name_address) => &name_address,
             _ => {
                 let candidates = candidates.into_iter().map(str::to_owned).collect();
                 gaps.push(Gap { number, member_address: member_address.clone(), candidates });
@@ -184,7 +192,8 @@ pub fn addresses_near<'a>(facts: &'a NodeFacts, others: &[&String]) -> Vec<&'a s
         Network::containing(&own.address, own.prefix)
             .is_some_and(|network| others.iter().any(|other| network.contains(other)))
     });
-    near.map(|own| own.address.as_str()).collect()
+    // In a full mesh, two interfaces have the same address.
+    near.map(|own| own.address.as_str()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns the network of one of the node's own addresses.
@@ -237,6 +246,16 @@ mod tests {
         assert_eq!(chosen(&own, &["10.2.0.1"]), Ok(links(&["10.2.0.2"])));
         assert_eq!(chosen(&own, &["10.2.0.1", "10.1.0.1"]), Ok(links(&["10.2.0.2", "10.1.0.2"])));
         assert_eq!(chosen(&["10.1.0.2", "10.1.0.99"], &["10.1.0.1"]), Ok(links(&["10.1.0.2"])));
+    }
+
+    #[test]
+    fn full_mesh_and_overlapping_networks_have_one_candidate() {
+        assert_eq!(chosen(&["10.1.0.2", "10.2.0.2", "10.2.0.2"], &["10.2.0.1"]), Ok(links(&["10.2.0.2"])));
+        let mut facts = node(&["10.1.0.2", "10.2.0.2"]);
+        facts.addresses[0].prefix = 8;
+        let member =
+            MemberLinks { links: links(&["10.2.0.1"]), management_addresses: vec!["10.1.0.1".into()] };
+        assert_eq!(by_number(&complete(&facts, &[], &member).0), links(&["10.2.0.2"]));
     }
 
     #[test]

@@ -183,8 +183,12 @@ fn prepare_join(
     let (plan, variables) = (step.plan()?, host_plan.variables()?);
     let peer = plan.primary().map(|primary| primary.node.address.clone());
     let brokered = brokered_args(step, host_plan)?;
-    let node_args =
-        JoinArgs { nodeid: host_plan.node.nodeid, votes: host_plan.node.votes, ..brokered.clone() };
+    let node_args = JoinArgs {
+        nodeid: host_plan.node.nodeid,
+        votes: host_plan.node.votes,
+        are_links_checked: true,
+        ..brokered.clone()
+    };
     let api_args = |method: JoinMethod, step: &mut Step<'_>| JoinArgs {
         method: method.into(),
         peer: peer.clone(),
@@ -253,6 +257,8 @@ pub(crate) fn member_args(
         cluster_name: step.plan()?.cluster_name.clone(),
         state,
         nodes,
+        // The preflight has evaluated the links of all nodes. A refusal now could leave a node that rejoins outside.
+        ignore: vec![membership::link_networks::CHECK_ID.to_owned()],
         audit: variables.pve_audit,
         timeout: variables.pve_join_timeout,
         ..step.defaults()?

@@ -199,10 +199,6 @@ impl Inspection {
         };
         !self.is_healthy() && self.checks.iter().filter(|check| check.is_fatal()).all(is_permanent)
     }
-
-    fn node_count(&self) -> usize {
-        self.facts.cluster.as_ref().map_or(0, |cluster| cluster.nodes.len())
-    }
 }
 
 /// Inspects the cluster once.
@@ -359,8 +355,6 @@ pub struct WaitResult {
     pub attempts: u32,
     /// Whether the cluster was healthy at the deadline, but had not yet been healthy for the required time.
     pub is_unverified: bool,
-    /// Whether the deadline passed while nodes were joining: the cluster has gained a node during the wait.
-    pub was_growing: bool,
 }
 
 /// Polls until all checks pass and the members and links have been unchanged for `stable_for`, or until the deadline
@@ -377,7 +371,6 @@ pub fn wait_until_healthy(
     let (min_timeout, max_timeout) = (Duration::from_secs(5), Duration::from_secs(10));
     let (mut last_inspection, mut attempts, mut healthy_since) = (None::<Inspection>, 0, None);
     let mut may_pause = true;
-    let mut first_count = None;
     let wait_result = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
         let timeout = deadline.remaining(node).clamp(min_timeout, max_timeout);
         // A nonce written while the cluster was unhealthy may not have reached the other members.
@@ -387,7 +380,6 @@ pub fn wait_until_healthy(
             .and_then(|inspection| inspection.view?.nonce);
         let current = inspect_with_nonce(node, expected, timeout, earlier_nonce);
         attempts += 1;
-        first_count.get_or_insert(current.node_count());
         let is_healthy = current.is_healthy();
         let healthy_start =
             if is_healthy { *healthy_since.get_or_insert(node.monotonic()) } else { node.monotonic() };
@@ -427,9 +419,7 @@ pub fn wait_until_healthy(
     match last_inspection {
         Some(inspection) => {
             let is_unverified = wait_result.is_err() && inspection.is_healthy();
-            let was_growing = wait_result.is_err()
-                && first_count.is_some_and(|count| count > 0 && count < inspection.node_count());
-            Ok(WaitResult { inspection, attempts, is_unverified, was_growing })
+            Ok(WaitResult { inspection, attempts, is_unverified })
         }
         // This happens only if the wait itself failed before the first inspection.
         None => wait_result

@@ -13,7 +13,7 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::by_number;
 use formats::inventory::is_node_name;
 use host::{Deadline, Node};
-use observe::gather::gather;
+use observe::gather::is_ha_active;
 use operation::audit::{self, Entry, Origin};
 use operation::{Operation, Report};
 use tools::names;
@@ -263,8 +263,9 @@ fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> 
         Busy(format!("{} is joining", joining_nodes.join(", ")))
     );
     if !decision.to_admit.is_empty()
+        && membership.is_single_node()
         && let Some(problem) =
-            admission::ha_problem(gather(node, Duration::from_secs(10)).ha.active, &membership)
+            admission::ha_problem(is_ha_active(node, &names::own_name(node)?)?, &membership)
     {
         anyhow::bail!(problem);
     }

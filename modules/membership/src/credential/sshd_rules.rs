@@ -106,10 +106,12 @@ fn key_file_problem(node: &Node, settings: &Settings) -> Option<String> {
     let is_shared =
         |path: &str| path == SHARED || target(path).is_some_and(|target| target.ends_with(&SHARED[1..]));
     let files = settings.root_key_files();
-    if files.iter().any(|file| is_shared(file)) {
+    // Since OpenSSH 10, a path may contain wildcards.
+    let is_read = |path: &str| files.iter().any(|pattern| matches_wildcard(pattern, path));
+    if is_read(SHARED) || files.iter().any(|file| is_shared(file)) {
         return None;
     }
-    if !files.iter().any(|file| file == AUTHORIZED_KEYS) {
+    if !is_read(AUTHORIZED_KEYS) {
         return Some(format!(
             "sshd on this member has AuthorizedKeysFile {}, so it does not read {SHARED}, which would hold the token's \
              key: add .ssh/authorized_keys to that setting, at least for root",
@@ -117,6 +119,7 @@ fn key_file_problem(node: &Node, settings: &Settings) -> Option<String> {
         ));
     }
     match target(AUTHORIZED_KEYS) {
+        Some(_) if is_shared(AUTHORIZED_KEYS) => None,
         Some(target) => Some(format!(
             "{AUTHORIZED_KEYS} on this member links to {}, so sshd does not read {SHARED}, which would hold the token's \
              key: add that file to AuthorizedKeysFile",
@@ -185,6 +188,7 @@ mod tests {
             "permitrootlogin forced-commands-only",
             "authorizedkeysfile /etc/ssh/keys/%u %h/.ssh/authorized_keys",
             "authorizedkeysfile /etc/pve/priv/authorized_keys",
+            "authorizedkeysfile .ssh/authorized_keys*",
             "allowusers root@192.0.2.1\nallowusers root@10.88.0.0/24",
             "usedns yes\nallowusers root@*.example.org",
             "denyusers root@192.0.2.*",

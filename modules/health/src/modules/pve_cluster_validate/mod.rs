@@ -39,17 +39,23 @@ pub static MODULE: Module<Node, Output> = Module {
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut steps = Steps::start(node);
-    let cluster = read_cluster(node);
+    loop {
+        let cluster = read_cluster(node);
 
-    let (expected, unjoined) = match plan::plan(&cluster, &args, check_mode)? {
-        Plan::NotYetInCluster => return Ok(report::not_validated()),
-        Plan::Validate { expected, unjoined } => (expected, unjoined),
-    };
+        let (expected, unjoined) = match plan::plan(&cluster, &args, check_mode)? {
+            Plan::NotYetInCluster => return Ok(report::not_validated()),
+            Plan::Validate { expected, unjoined } => (expected, unjoined),
+        };
 
-    let result = validate(node, &args, &expected, &mut steps)?;
+        let result = validate(node, &args, &expected, &mut steps)?;
+        // Other hosts' joins can follow each other for longer than any timeout, and a new node may resolve an alias.
+        if !result.inspection.is_healthy() && cluster.has_grown(&result.inspection.facts) {
+            continue;
+        }
 
-    steps.warnings = report::warnings(&args, &result, &unjoined);
-    steps.finish(node, report::result(&args, &expected, result, &unjoined, steps.elapsed(node)))
+        steps.warnings = report::warnings(&args, &result, &unjoined);
+        return steps.finish(node, report::result(&args, &expected, result, &unjoined, steps.elapsed(node)));
+    }
 }
 
 /// Reads what the plan needs. Errors are ignored here, because the checks report them.
@@ -66,17 +72,13 @@ fn read_cluster(node: &Node) -> Cluster {
 
 /// Waits until the cluster is healthy, and adds the checks that run only once.
 fn validate(node: &Node, args: &Args, expected: &Expected, steps: &mut Steps) -> anyhow::Result<WaitResult> {
-    let timeout = Duration::from_secs(args.timeout);
-    let mut wait = || loop {
-        let deadline = Deadline::after(node, timeout);
+    let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
+    let mut wait = || {
         let mut result = steps.attempt(node, "wait for all checks to pass", || {
             validate::wait_until_healthy(node, expected, Duration::from_secs(args.stable_for), deadline)
         })?;
-        // Without lockstep, the other hosts' joins can follow each other for longer than any timeout.
-        if !result.was_growing {
-            validate::add_peers(node, expected, &mut result.inspection, deadline);
-            break anyhow::Ok(result);
-        }
+        validate::add_peers(node, expected, &mut result.inspection, deadline);
+        anyhow::Ok(result)
     };
     let test_storages = || validate::test_storages(node, expected);
     let (storages, result) =
@@ -195,6 +197,21 @@ mod tests {
             let args = json!({"nodes": [name], "host_aliases": {name: alias}});
             assert_eq!(fields(run_module(run, &member().node(), &invocation(&MODULE, args)))["ok"], true);
         }
+    }
+
+    #[test]
+    fn validation_starts_again_if_a_node_joins_during_it() {
+        let fake = member();
+        let started = fake.node().monotonic();
+        fake.on(|machine, _| {
+            machine.write(SHARED_CONF, fake::fixtures::conf_with_second_node());
+            None
+        });
+        let args =
+            json!({"nodes": ["pve1", "server2"], "host_aliases": {"server2": "10.88.0.12"}, "timeout": 5});
+        let result = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
+        assert!(!result["msg"].as_str().unwrap().contains("server2"), "{result:?}");
+        assert!(fake.node().monotonic() - started >= Duration::from_secs(10));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use anyhow::ensure;
 use formats::check::{self, Selection};
 use formats::corosync_conf::ConfNode;
+use formats::facts::NodeFacts;
 use formats::pmxcfs::Members;
 
 use super::names;
@@ -18,6 +19,16 @@ pub(super) struct Cluster {
     pub(super) members: Option<Members>,
     /// Whether the node is known not to be in a cluster.
     pub(super) is_standalone: bool,
+}
+
+impl Cluster {
+    /// Whether the node list in these later facts is longer.
+    pub(super) fn has_grown(&self, facts: &NodeFacts) -> bool {
+        self.nodes
+            .as_ref()
+            .zip(facts.cluster.as_ref())
+            .is_some_and(|(before, now)| now.nodes.len() > before.len())
+    }
 }
 
 /// What the module does.

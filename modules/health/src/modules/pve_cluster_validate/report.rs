@@ -67,7 +67,7 @@ fn summary(inspection: &Inspection) -> String {
 
 fn problems(args: &Args, expected: &Expected, result: &WaitResult, elapsed: f64) -> String {
     let Args { timeout, stable_for, .. } = args;
-    let WaitResult { inspection, attempts, is_unverified, .. } = result;
+    let WaitResult { inspection, attempts, is_unverified } = result;
     let cluster = &expected.cluster_name;
     let own_name = &inspection.facts.node;
     let fatal = fatal_lines(&inspection.checks);

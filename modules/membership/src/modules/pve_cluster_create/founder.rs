@@ -11,7 +11,7 @@ use super::checked::{CheckedNode, CheckedNodes};
 use super::spec::Args;
 use crate::link_networks::{self, MemberLinks};
 
-/// Returns the reason why creating the cluster on this node could lead to a second cluster of that name.
+/// Returns the reason why the cluster must not be created on this node, such as that a second one of its name could result.
 pub(super) fn problem(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) -> Option<String> {
     let own_name = &facts.node;
     let cluster = &args.cluster_name;
@@ -28,6 +28,11 @@ pub(super) fn problem(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) ->
             "in this play, {host} creates {cluster:?} or is already a member of it, {second_cluster}: delegate it to \
              {host}, or give separate clusters different names"
         ));
+    }
+    if args.own_preflight.as_ref().is_some_and(|own| !own.ok) {
+        return Some(
+            "it has failed the checks of pve_preflight: correct that, and run the play again".to_owned(),
+        );
     }
     if args.is_only_founder || checked.find(own_name).is_none() {
         return None;
@@ -52,13 +57,16 @@ pub(super) fn links(
     if args.links.as_ref().is_some_and(|links| !links.is_empty()) {
         return Ok(links_or_default(args.links.clone(), facts));
     }
-    let has_links = |node: &&CheckedNode| !node.result.links.is_empty();
-    let mut links =
-        match checked.find(&facts.node).filter(has_links).or_else(|| checked.nodes.iter().find(has_links)) {
-            None => Vec::new(),
-            Some(own) if own.name() == facts.node => own.result.links.clone(),
-            Some(other) => links_like(facts, other)?,
-        };
+    let own = checked
+        .find(&facts.node)
+        .map(|own| &own.result.links)
+        .or(args.own_preflight.as_ref().map(|own| &own.links));
+    let other = checked.nodes.iter().find(|node| !node.result.links.is_empty());
+    let mut links = match (own.filter(|links| !links.is_empty()), other) {
+        (Some(links), _) => links.clone(),
+        (None, Some(other)) => links_like(facts, other)?,
+        (None, None) => Vec::new(),
+    };
     let address = own_address(facts);
     if links.iter().all(|link| link.number != 0) {
         links.insert(0, LinkAddress { number: 0, address, priority: None });
@@ -77,7 +85,9 @@ fn links_like(facts: &NodeFacts, other: &CheckedNode) -> Result<Vec<LinkAddress>
     if !gaps.is_empty() {
         return Err(gaps
             .iter()
-            .map(|gap| gap.describe(&facts.node, "the option \"links\" of this task"))
+            .map(|gap| {
+                gap.describe(&facts.node, "its own pve_preflight task, and run the play for this node first")
+            })
             .collect());
     }
     for link in &mut links {

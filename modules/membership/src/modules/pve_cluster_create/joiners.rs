@@ -43,7 +43,14 @@ pub(super) fn plan(cluster: &Cluster<'_>, checked: &CheckedNodes) -> Joins {
     let mut joins = Joins::default();
     let mut taken = cluster.membership.nodes.clone();
     for node in &checked.nodes {
-        if node.result.is_member || node.name() == cluster.facts.node || has_joined_since(cluster, node) {
+        if is_namesake(cluster, node) {
+            joins
+                .problems
+                .push(format!("two nodes are named {:?}: give each node its own host name", node.name()));
+        } else if node.result.is_member
+            || node.name() == cluster.facts.node
+            || has_joined_since(cluster, node)
+        {
             joins.compare_member(cluster, node);
         } else if let Some(problem) = node_problem(cluster, node) {
             joins.problems.push(problem);
@@ -164,6 +171,18 @@ impl Joins {
     }
 }
 
+/// Whether the result is from another host than the online member of that name, because it lacks that member's address.
+fn is_namesake(cluster: &Cluster<'_>, node: &CheckedNode) -> bool {
+    let address = if node.name() == cluster.facts.node {
+        cluster.facts.name_addresses.first()
+    } else {
+        let mut members = cluster.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
+        let member = members.find(|member| member.name == node.name() && member.online == Some(true));
+        member.filter(|_| !node.result.is_member).and_then(|member| member.address.as_ref())
+    };
+    address.zip(node.facts.as_ref()).is_some_and(|(address, facts)| !facts.has_address(address))
+}
+
 /// Whether the node is a member although its result says otherwise, because its join was still running.
 fn has_joined_since(cluster: &Cluster<'_>, node: &CheckedNode) -> bool {
     cluster.membership.online.contains(node.name())
@@ -231,8 +250,9 @@ fn clone_warning(cluster: &Cluster<'_>, checked: &CheckedNodes, node: &CheckedNo
         .chain(tokens.filter_map(|token| token.node.as_deref()))
         .find(|other| *other != node.name())?;
     Some(format!(
-        "{} has the same SSH host key as {twin}, so either node can decrypt the other's token and impersonate it: on the \
-         clone, run \"rm /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh\", and sddc.pve.trust once it is a member",
+        "{} has the same SSH host key as {twin}, so either can decrypt the other's token: on the clone, run \"rm \
+         /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh\", then \"ssh-keygen -R\" for it on the controller, \
+         and sddc.pve.trust if it has joined",
         node.name()
     ))
 }

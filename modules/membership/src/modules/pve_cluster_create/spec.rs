@@ -36,6 +36,10 @@ pub struct Args {
     /// Set by the action plugin if no other host of this play may create the cluster.
     #[option(internal, default = false)]
     pub is_only_founder: bool,
+    /// Set by the action plugin if this node has been checked in this play, because the task of another host may be the
+    /// first to arrive.
+    #[option(internal, kind = Dict)]
+    pub own_preflight: Option<OwnPreflight>,
     /// V(locked) and V(unlocked) are the former interface of C(pve_node_lock).
     #[option(internal, default = "present")]
     pub state: State,
@@ -68,6 +72,13 @@ pub struct Args {
     /// the error includes the end of the corosync log.
     #[option(default = 120, range = TIMEOUT_RANGE)]
     pub timeout: u64,
+}
+
+/// The fields of this node's own preflight result that decide how the cluster is created.
+#[derive(Clone, Deserialize)]
+pub struct OwnPreflight {
+    pub ok: bool,
+    pub links: Vec<LinkAddress>,
 }
 
 /// The desired state.

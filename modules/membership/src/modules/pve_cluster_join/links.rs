@@ -5,6 +5,7 @@ use formats::corosync_conf::{LinkAddress, by_number};
 use formats::facts::NodeFacts;
 use host::{Deadline, Node};
 
+use super::spec::Args;
 use crate::credential::client::{self, Refused, SshAccess};
 use crate::credential::protocol::PeerRequest;
 use crate::link_networks::{self, MemberLinks};
@@ -14,14 +15,23 @@ pub(super) struct LinkChoice {
     facts: NodeFacts,
     /// The links that were specified, which are never replaced.
     requested: Vec<LinkAddress>,
+    /// Whether the requested links are complete and have been accepted by the caller.
+    is_checked: bool,
     /// The links to join with. Until the cluster's are known, these are the requested ones or the default.
     pub(super) links: Vec<LinkAddress>,
     pub(super) warnings: Vec<String>,
 }
 
 impl LinkChoice {
-    pub(super) fn new(facts: &NodeFacts, requested: Vec<LinkAddress>, links: Vec<LinkAddress>) -> Self {
-        Self { facts: facts.clone(), requested, links, warnings: Vec::new() }
+    pub(super) fn new(facts: &NodeFacts, args: &Args, links: Vec<LinkAddress>) -> Self {
+        let requested = args.links.clone().unwrap_or_default();
+        Self {
+            facts: facts.clone(),
+            requested,
+            is_checked: args.are_links_checked,
+            links,
+            warnings: Vec::new(),
+        }
     }
 
     /// Uses the links that a member has planned or admitted, unless the task specifies its own. Links with an address that
@@ -38,7 +48,7 @@ impl LinkChoice {
     /// Adds this node's address in the network of each link that was not specified. Fails if it has none, or if the links
     /// are crossed.
     pub(super) fn complete(&mut self, member: &MemberLinks) -> anyhow::Result<()> {
-        if member.links.is_empty() {
+        if self.is_checked || member.links.is_empty() {
             return Ok(());
         }
         let (links, gaps) = link_networks::complete(&self.facts, &self.requested, member);

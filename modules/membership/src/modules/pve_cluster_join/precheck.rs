@@ -86,7 +86,7 @@ pub(super) fn run(
     if let Some(problem) = method_problem(&session.facts, args) {
         return Err(report::refusal(session, args, &[problem]));
     }
-    let choice = LinkChoice::new(&session.facts, args.links.clone().unwrap_or_default(), links);
+    let choice = LinkChoice::new(&session.facts, args, links);
     let name = session.facts.node.clone();
     let mut precheck = Precheck { session, check_mode, args, choice, name, cluster: &args.cluster_name };
     let Access { method, corosync_conf, nodes_before } = match args.method() {

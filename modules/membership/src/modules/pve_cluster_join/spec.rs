@@ -122,6 +122,9 @@ pub struct Args {
     /// before anything changes.
     #[option(default = false)]
     pub with_guests: bool,
+    /// Whether the caller has evaluated the networks of O(links) itself, so that crossed links are not refused.
+    #[option(internal, default = false)]
+    pub are_links_checked: bool,
     /// Whether to wait until the API of this node serves its new certificate. If false, the restart is only triggered,
     /// and the next node can join in the meantime. M(sddc.pve.pve_cluster_validate) checks whether the restart
     /// succeeded.

@@ -1,6 +1,7 @@
 //! Normalises the `nodes` option, which may contain full descriptions, names or addresses, or may be omitted. Missing
 //! details of this node are taken from its facts. Performs no I/O.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::{anyhow, bail};
@@ -85,13 +86,13 @@ pub(super) fn requested_links(args: &Args, facts: &NodeFacts) -> anyhow::Result<
         let mut link = LinkAddress::parse(number, text).ok_or_else(invalid)?;
         if link.address.parse::<IpAddr>().is_err() {
             let network: Network = link.address.parse().map_err(|_| invalid())?;
-            let own: Vec<&str> = facts
+            let own: BTreeSet<&str> = facts
                 .addresses
                 .iter()
                 .map(|own| own.address.as_str())
                 .filter(|own| network.contains(own))
                 .collect();
-            let [address] = own[..] else {
+            let Some(&address) = own.first().filter(|_| own.len() == 1) else {
                 bail!(
                     "node {:?} has {} addresses in {network}, the network of link {number}: configure exactly one, or set \
                      the option \"link{number}\" to an address",

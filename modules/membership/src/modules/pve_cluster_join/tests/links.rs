@@ -132,6 +132,16 @@ fn routed_link_of_the_preflight_reaches_the_join() {
 }
 
 #[test]
+fn first_node_of_a_routed_link_uses_its_own_preflight() {
+    let other =
+        preflight_with(&with_address(node_with_host_key(), "10.99.0.12"), json!({"link0": "10.99.0.12"}));
+    let first = first_node();
+    let own = json!({"ok": true, "links": links(&["10.89.0.11"])});
+    let created = create_with(&first, json!({"preflight_results": [other], "own_preflight": own}), false);
+    assert_eq!(links_of(&first, "pve1"), ["10.89.0.11"], "{created:?}");
+}
+
+#[test]
 fn node_with_fewer_links_is_refused_before_the_cluster_is_created() {
     for check_mode in [true, false] {
         let first = first_node();

@@ -81,3 +81,19 @@ fn join_in_progress_is_awaited_before_the_missing_quorum_is_reported() {
     assert!(refused["msg"].as_str().unwrap().contains("has no quorum"), "{refused:?}");
     assert!((30..40).contains(&(first.node().monotonic() - started).as_secs()));
 }
+
+#[test]
+fn cluster_is_not_created_on_a_node_that_has_failed_its_own_checks() {
+    let [first, second, _] = nodes();
+    let args =
+        json!({"preflight_results": [preflight(&second)], "own_preflight": {"ok": false, "links": []}});
+    let refused = create_with(&first, args, false);
+    assert!(refused["msg"].as_str().unwrap().contains("it has failed the checks"), "{refused:?}");
+}
+
+#[test]
+fn second_host_with_the_name_of_the_first_is_refused() {
+    let refused =
+        create(&fresh_node("pve", "10.88.0.11"), &[preflight(&fresh_node("pve", "10.88.0.12"))], false);
+    assert!(refused["msg"].as_str().unwrap().contains("two nodes are named \"pve\""), "{refused:?}");
+}
