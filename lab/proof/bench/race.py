@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Measures how long spare Proxmox VE nodes take to become a healthy cluster. See BENCHMARKS.md.
 
-The nodes that are not yet members join the first one, either with `site` or with `pvecm`, which is called
-as in a careful administrator's script. Root must be able to log in to each address with a key.
+The nodes that are not yet members join the first one, with `site`, with the README's play of four modules,
+or with `pvecm`, which is called as in a careful administrator's script. Root must be able to log in to each
+address with a key.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from pathlib import Path
 from threading import Thread
 
 CLUSTER = "sddc-cluster"
+PLAY = Path(__file__).resolve().parents[3] / "molecule/modules/converge.yml"
 POLL_SECONDS = 0.5
 TIMEOUT_SECONDS = 300
 # Succeeds if the node sees {count} members, has quorum and can write to /etc/pve.
@@ -96,14 +98,16 @@ def run_pvecm(nodes: list[Node], members: int, password: str) -> None:
         await_members(index + 1)
 
 
-def run_site(hosts: dict[str, Node], ssh_options: list[str]) -> None:
-    """Run the playbook with a minimal inventory."""
+def run_ansible(contestant: str, hosts: dict[str, Node], ssh_options: list[str]) -> None:
+    """Run `site` or the README's play with a minimal inventory."""
     with tempfile.TemporaryDirectory() as directory:
+        play = Path(directory, "play.yml")
+        play.write_text(PLAY.read_text().replace("cluster_name: prod", f"cluster_name: {CLUSTER}"))
         inventory = Path(directory, "hosts.ini")
         lines = [f"{name} ansible_host={node.address}" for name, node in hosts.items()]
         variables = ["ansible_user=root", f"cluster_name={CLUSTER}"]
         inventory.write_text("\n".join(["[proxmox_nodes]", *lines, "[proxmox_nodes:vars]", *variables]))
-        command = ["ansible-playbook", "-i", str(inventory), "sddc.pve.site"]
+        command = ["ansible-playbook", "-i", str(inventory), "sddc.pve.site" if contestant == "site" else str(play)]
         subprocess.run([*command, f"--ssh-common-args={' '.join(ssh_options)}"], check=True)  # noqa: S603
 
 
@@ -133,7 +137,7 @@ def controller_cpu_seconds() -> float:
 def main() -> None:
     """Run one contestant, and print its times."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("contestant", choices=["pvecm", "site"])
+    parser.add_argument("contestant", choices=["pvecm", "site", "play"])
     parser.add_argument("addresses", nargs="+", metavar="ADDRESS", help="the nodes, with any members first")
     parser.add_argument("--ssh-config", metavar="FILE", help="replaces ~/.ssh/config")
     args = parser.parse_args()
@@ -150,7 +154,7 @@ def main() -> None:
         if args.contestant == "pvecm":
             run_pvecm(nodes, members, password)
         else:
-            run_site(hosts, ssh_options)
+            run_ansible(args.contestant, hosts, ssh_options)
         return time.monotonic()
 
     pollers = [node.start_poller(len(nodes)) for node in nodes]
