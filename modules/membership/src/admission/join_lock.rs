@@ -74,6 +74,21 @@ pub fn other_joining_nodes(
     Ok(joining_nodes)
 }
 
+/// Returns the nodes other than `name` that are joining this node's cluster, if it has one. It only reads files.
+pub(crate) fn joining_nodes(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
+    let Some(conf) = observe::shared_conf_if_mounted(node)? else { return Ok(Vec::new()) };
+    other_joining_nodes(node, &MembershipState::from_conf(&conf), name)
+}
+
+/// Waits up to `timeout` until no other node is joining, so that the node `name` is admitted at the first possible moment
+/// without logging in again and again. The admission itself reports whatever is still in the way.
+pub(crate) fn await_other_joins(node: &Node, name: &str, timeout: Duration) {
+    let deadline = Deadline::after(node, timeout);
+    while !deadline.is_expired(node) && joining_nodes(node, name).is_ok_and(|nodes| !nodes.is_empty()) {
+        node.sleep(Duration::from_millis(100));
+    }
+}
+
 /// Returns the nodes other than `name` that hold a join lock in the API and do not have a certificate yet.
 pub(super) fn joining_over_api(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
     let blocking_locks = read_locks(node)?.into_iter().filter(|lock| lock.blocks(name, unix_seconds(node)));

@@ -32,6 +32,8 @@ pub const ADMIT: &str = "admit";
 /// Maximum size of a request in bytes. No valid request comes close to it.
 pub const MAX_REQUEST_SIZE: u64 = 64 << 10;
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(120);
+/// The longest time for which a request is held while other nodes join.
+const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Maximum length of a DNS label (RFC 1035).
 const MAX_NAME_LENGTH: usize = 63;
 /// Highest link number that corosync supports (`corosync.conf(5)`).
@@ -274,6 +276,11 @@ fn decide(node: &Node, new_node: &NewNode) -> anyhow::Result<(Decision, usize)> 
 }
 
 fn join(node: &Node, token: Option<&RegisteredToken>, request: &PeerRequest) -> anyhow::Result<Reply> {
+    admission::join_lock::await_other_joins(
+        node,
+        &request.node,
+        MAX_WAIT.min(Duration::from_secs(request.max_wait)),
+    );
     let spender = token.map(|token| (token, request.public_key.as_str()));
     let requester_key = &request.public_key;
     let Admitted { node_count, warnings } =

@@ -107,7 +107,7 @@ pub struct PendingRequest<'a> {
     node: &'a Node,
     access: &'a SshAccess,
     files: SshFiles<'a>,
-    request_json: String,
+    request: PeerRequest,
     /// The number of consecutive rounds in which a connection was dropped and no member accepted the request or
     /// reported being busy.
     dropped_rounds: u32,
@@ -118,16 +118,20 @@ pub struct PendingRequest<'a> {
 impl<'a> PendingRequest<'a> {
     /// Prepares the request and writes the files that `ssh` needs.
     pub fn begin(node: &'a Node, access: &'a SshAccess, peer_request: &PeerRequest) -> anyhow::Result<Self> {
-        let request_json = serde_json::to_string(peer_request).context("cannot serialise the request")?;
         let retry_reason = "sshd on the members is dropping connections".to_owned();
         Ok(Self {
             node,
             access,
             files: SshFiles::write(node, "token", access)?,
-            request_json,
+            request: peer_request.clone(),
             dropped_rounds: 0,
             retry_reason,
         })
+    }
+
+    /// Lets the first member wait up to this many seconds for other joins.
+    pub fn set_max_wait(&mut self, seconds: u64) {
+        self.request.max_wait = seconds;
     }
 
     /// Tries each member once, stopping at the first that accepts the request. A pending result carries the reason
@@ -135,13 +139,16 @@ impl<'a> PendingRequest<'a> {
     pub fn try_members(&mut self, deadline: Deadline) -> anyhow::Result<Progress<Reply>> {
         let (mut reasons, mut links, mut busy_reason) = (Vec::new(), BTreeMap::new(), None);
         for member in &self.access.members {
+            let request_json =
+                serde_json::to_string(&self.request).context("cannot serialise the request")?;
+            self.request.max_wait = 0;
             // A failure, such as a full disk, may affect only this member, so the next one is still tried.
             let reason = match send_to_member(
                 self.node,
                 &mut self.files,
                 self.access,
                 member,
-                &self.request_json,
+                &request_json,
                 deadline,
             ) {
                 Ok(reply) if reply.ok => return Ok(Progress::Done(reply)),

@@ -32,6 +32,8 @@ pub struct PeerRequest {
     /// running release 1.0.0 only performs the check, and adds the node when pvecm requests it.
     #[serde(rename = "lists_for_pvecm")]
     pub admit_for_pvecm: bool,
+    /// For [`Action::Join`]: how many seconds the member may wait for other joins before it replies that it is busy.
+    pub max_wait: u64,
 }
 
 /// The actions that a joining node can request.

@@ -142,9 +142,10 @@ pub(super) fn complete(run: &mut Run<'_>, name: &str, api_restart: ApiRestart) -
     }
     restore_own_files(run, name)?;
     let units = if is_pvedaemon_reloaded { &API_UNITS[1..] } else { &API_UNITS };
+    trigger_restart(run, units)?;
     match api_restart {
-        ApiRestart::Awaited => restart_api(run, units),
-        ApiRestart::Triggered => trigger_restart(run, units),
+        ApiRestart::Awaited => wait_for_api(run),
+        ApiRestart::Triggered => Ok(()),
     }
 }
 

@@ -1,6 +1,8 @@
 //! Joins using only a token. This node contacts one of the members listed in the token over SSH. The member admits it
 //! and encrypts the join data for the key that this node generated. The rest is a brokered join.
 
+use std::time::Duration;
+
 use anyhow::Context;
 use formats::corosync_conf::LinkAddress;
 use host::Node;
@@ -86,6 +88,9 @@ pub(super) fn request_admission(
     let mut pending_request = PendingRequest::begin(run.node, access, peer_request)?;
     let mut reply = run.wait_for_other_nodes(|run| {
         ensure_no_guests(run.node, &peer_request.node)?;
+        // A member must not admit this node after the request has timed out, so it waits only while there is ample time.
+        let has_time = run.deadline.remaining(run.node) > Duration::from_secs(60);
+        pending_request.set_max_wait(if has_time { 10 } else { 0 });
         pending_request.try_members(run.deadline)
     })?;
     run.mark("nodes_before", &reply.nodes.to_string())?;

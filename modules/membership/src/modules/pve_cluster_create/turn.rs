@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use host::{Deadline, Lock, Node, Progress};
-use observe::membership_state::MembershipState;
 
 use super::checked::CheckedNodes;
 use crate::admission::join_lock;
@@ -19,12 +18,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Each join may take `timeout`. After that, the wait ends, and the plan reports what is in the way.
 pub(super) fn take(node: &Node, checked: &CheckedNodes, timeout: Duration) -> anyhow::Result<Lock> {
     tools::names::ensure_root(node)?;
+    let own_name = tools::names::own_name(node)?;
     let deadline = Deadline::after(node, MAX_WAIT);
     let mut awaited = (Vec::new(), deadline);
     deadline.wait(node, "other nodes to finish joining", POLL_INTERVAL, || {
         let lock = join_lock::lock_admissions(node, deadline)?;
         // If the cluster cannot be read, its facts give the reason.
-        let mut joining = joining_nodes(node).unwrap_or_default();
+        let mut joining = join_lock::joining_nodes(node, &own_name).unwrap_or_default();
         joining.retain(|name| checked.find(name).is_none());
         if joining != awaited.0 {
             awaited = (joining.clone(), Deadline::after(node, timeout));
@@ -34,9 +34,4 @@ pub(super) fn take(node: &Node, checked: &CheckedNodes, timeout: Duration) -> an
         }
         Ok(Progress::Pending(format!("{} is joining", joining.join(", "))))
     })
-}
-
-fn joining_nodes(node: &Node) -> anyhow::Result<Vec<String>> {
-    let Some(conf) = observe::shared_conf_if_mounted(node)? else { return Ok(Vec::new()) };
-    join_lock::other_joining_nodes(node, &MembershipState::from_conf(&conf), &tools::names::own_name(node)?)
 }

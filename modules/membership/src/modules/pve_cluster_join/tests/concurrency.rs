@@ -347,6 +347,9 @@ fn ssh_admission_waits_until_the_previous_node_has_its_certificate() {
         let result = call(&joiner, args);
         assert_eq!(result.get("changed"), Some(&json!(true)), "{method}: {}", msg(&result));
         assert!(member.machine().read("/etc/pve/corosync.conf").contains("pve2"), "{method}");
+        // The member holds a token's request, instead of being asked every second.
+        let logins = joiner.calls().iter().filter(|call| call.starts_with("ssh ")).count();
+        assert!(method == "ssh" || logins < 50, "{logins} logins");
     }
 }
 
@@ -370,7 +373,7 @@ fn token_join_waits_for_an_api_join_lock_but_not_for_an_abandoned_join() {
     assert!(
         msg(&call(&joiner, args)).contains("the join of pve3 is unfinished (admitted, but never online)")
     );
-    assert_eq!(joiner.machine().clock, started_at);
+    assert_eq!(joiner.machine().clock - started_at, crate::admission::join_lock::STABILISATION_TIMEOUT);
 }
 
 #[test]

@@ -64,7 +64,9 @@ pub(super) fn connect(joiner: &Fake, member: &Arc<Fake>) {
         };
         let command = line.split('"').nth(3).unwrap();
         let id = command.strip_prefix("/usr/local/lib/sddc-pve/0.1.0/pve __token ").unwrap();
+        let started = member.machine().clock;
         let reply = answer::respond_to_token_request(&member.node(), id, cmd.input());
+        joiner.clock += member.machine().clock - started;
         let code = i32::from(!reply.ok);
         Some(Ok(Output { code: Some(code), stdout: format!("{}\n", json!(reply)), stderr: String::new() }))
     });
