@@ -16,6 +16,8 @@ use crate::world::World;
 const MAX_STALL: Duration = Duration::from_secs(60);
 /// How long a change blocks in a program that has no timeout. This is longer than any case.
 const MAX_BLOCK: Duration = Duration::from_secs(7 * 24 * 3600);
+/// How long the product waits before a change for pmxcfs to return to its group (`host::pmxcfs_group`).
+const MAX_DROPOUT_WAIT: Duration = Duration::from_secs(12);
 
 impl Process {
     /// Announces a change to a file. A change in pmxcfs waits while the ring cannot deliver messages. If pmxcfs has
@@ -27,6 +29,11 @@ impl Process {
             drop(world);
             let is_released = self.wait_for(patience, move |world| !world.has_pmxcfs_stopped(node))?;
             return error(if is_released { Errno::ENOTCONN } else { Errno::ETIMEDOUT });
+        }
+        if world.has_dropped_out(node) && world.is_in_pmxcfs(node, path) && self.program_deadline.is_none() {
+            drop(world);
+            let has_returned = self.wait_for(MAX_DROPOUT_WAIT, move |world| !world.has_dropped_out(node))?;
+            return if has_returned { self.enter() } else { error(Errno::EIO) };
         }
         if !(world.is_in_pmxcfs(node, path) && world.is_ring_stalled(node)) {
             return Ok(world);

@@ -44,6 +44,8 @@ pub enum Event {
     FormRings,
     ConnectPmxcfs(usize),
     ReloadCorosync(usize),
+    EndDropout(usize),
+    WriteHaStatus,
 }
 
 /// A changing operation of a process, at which a fault can be injected.
@@ -83,6 +85,8 @@ pub struct World {
     /// The number of tasks that the controller has started.
     pub task_count: usize,
     pub injections: Vec<Injection>,
+    /// If set, the next node that loses quorum through a reload drops out of pmxcfs for this long.
+    pub dropout: Option<Duration>,
     pub has_new_fault: bool,
     /// The numbers of the tasks in which the last fault struck and the last validation began, or zero.
     pub last_fault_task: usize,
@@ -172,6 +176,8 @@ impl World {
             Event::FormRings => self.form_rings(),
             Event::ConnectPmxcfs(node) => self.connect_pmxcfs(node),
             Event::ReloadCorosync(node) => _ = self.reload_corosync(node),
+            Event::EndDropout(node) => self.end_dropout(node),
+            Event::WriteHaStatus => self.write_ha_status(),
         }
     }
 }

@@ -36,6 +36,13 @@ pub fn nodes_outside_group(node: &Node) -> Vec<u32> {
     outside_group(&groups).into_iter().filter_map(|id| id.parse().ok()).collect()
 }
 
+/// Returns the IDs of the nodes whose pmxcfs replicates the database at this moment, or `None` if corosync does not
+/// respond.
+pub fn nodes_in_group(node: &Node) -> Option<Vec<u32>> {
+    let groups = output_of(&*node.host, "corosync-cpgtool", &[])?;
+    Some(members(&groups, DATABASE_GROUP).into_iter().filter_map(|id| id.parse().ok()).collect())
+}
+
 /// Fails with EIO if a change to this machine's /etc/pve would block. A standalone pmxcfs returns that error itself.
 pub(super) fn ensure_replicating() -> io::Result<()> {
     // Once pmxcfs is known to have stopped, the next check does not wait for it.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
+use formats::corosync_conf::LOCAL_CONF;
 use formats::pmxcfs::certificate_path;
 use host::{Deadline, Node};
 use operation::{Journal, Run};
@@ -14,7 +14,7 @@ use serde_json::Value;
 use tools::{names, quorumtool};
 
 use super::finish::{self, ApiRestart};
-use super::{api, conclude, token};
+use super::{api, conclude, database, token};
 use crate::guests::staging;
 
 /// How long a running corosync may take to find the other members.
@@ -41,7 +41,8 @@ pub(super) fn obstacle_to_rollback(run: &Run<'_>) -> Option<String> {
 }
 
 fn has_cluster_certificate(node: &Node) -> bool {
-    node.exists(SHARED_CONF) && names::own_name(node).is_ok_and(|name| node.exists(&certificate_path(&name)))
+    names::own_name(node)
+        .is_ok_and(|name| database::is_received(node, &name) && node.exists(&certificate_path(&name)))
 }
 
 /// Fails unless a join whose process was killed can be resumed or rolled back now.

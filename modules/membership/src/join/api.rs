@@ -19,7 +19,8 @@ use tools::api::Peer;
 
 use super::expect::PromptResponder;
 use super::finish::{self, ApiRestart};
-use super::{ApiSecret, DATABASE, LEFTOVER_ENTRY_HINT, Request, backup, lock, watch};
+use super::watch::{self, Supervised};
+use super::{ApiSecret, DATABASE, LEFTOVER_ENTRY_HINT, Request, backup, database, lock};
 use crate::admission::NewNode;
 
 /// How Proxmox VE reports that it could not take a cluster lock (PVE/Cluster.pm, `cfs_lock`).
@@ -77,8 +78,8 @@ fn join(
         &NewNode { name, links, nodeid: options.nodeid, votes: options.votes },
     )?;
     run.set_remote_leftovers(Some(LEFTOVER_ENTRY_HINT));
-    add(run, request, api_restart, &mut |run, has_exited| {
-        run_pvecm_add(run, request, options, password, has_exited)
+    add(run, request, api_restart, &mut |run, is_cancelled| {
+        run_pvecm_add(run, request, options, password, is_cancelled)
     })?;
     run.step("end this node's turn", |_| {
         // A failure here only delays other nodes, because the lock is also released at the end of the join.
@@ -104,10 +105,16 @@ pub(super) fn add(
         backup::create_directory(run.node)?;
         Ok(((), "copied while pmxcfs was idle".to_owned()))
     })?;
-    run.step("pvecm add", |run| {
+    let has_used_cluster_files = run.step("pvecm add", |run| {
         run.mark("pvecm", "add")?;
-        let output = match watch::cancel_on_exit(run.node, |has_exited| run_pvecm(run, has_exited)) {
-            Ok(output) => output,
+        let output = match watch::supervise(run.node, &request.node, |is_cancelled| {
+            run_pvecm(run, is_cancelled)
+        }) {
+            Ok(Supervised::Finished(output)) => output,
+            Ok(Supervised::Stopped) => {
+                remove_temporary_directories(run.node)?;
+                return Ok((false, "stopped early, because no member could send /etc/pve yet".to_owned()));
+            }
             Err(error) => {
                 kill_unit_processes(run.node);
                 return Err(with_task_log(run, error));
@@ -120,17 +127,18 @@ pub(super) fn add(
             anyhow::bail!("pvecm add failed to join the cluster: {message}{}", task_log(run));
         }
         run.mark("api", "restarted")?;
-        Ok(((), message))
+        Ok((database::is_received(run.node, &request.node), message))
     })?;
-    // A short wait is enough, because `pvecm add` has either waited for quorum or given up because corosync failed.
+    // A short wait is enough, because corosync has either had quorum or failed.
     run.step("wait for quorum", |run| {
         let deadline = run.deadline.within(run.node, Duration::from_secs(30));
         let view = finish::wait_until_quorate(run.node, &request.cluster_name, deadline)
             .map_err(|error| with_task_log(run, error))?;
+        finish::wait_for_files(run, &request.node)?;
         run.mark(finish::MEMBER_MARK, &request.cluster_name)?;
         Ok(((), format!("config version {}", view.config_version)))
     })?;
-    match (finish::is_complete(run.node, &request.node), api_restart) {
+    match (has_used_cluster_files && finish::is_complete(run.node, &request.node), api_restart) {
         (false, _) => finish::complete(run, &request.node, api_restart),
         (true, _) if finish::restore_own_files(run, &request.node)? => {
             finish::restart_api(run, &["pveproxy"])
@@ -147,14 +155,14 @@ fn run_pvecm_add(
     request: &Request,
     options: &Options,
     password: &SecretString,
-    has_exited: &Arc<AtomicBool>,
+    is_cancelled: &Arc<AtomicBool>,
 ) -> anyhow::Result<Output> {
     let fingerprint_args = match options.secret {
         ApiSecret::InteractivePassword => Vec::new(),
         _ => vec!["--fingerprint".to_owned(), options.fingerprint.to_string()],
     };
     let args = pvecm_add_args(request, options.peer, &fingerprint_args, options.nodeid, options.votes);
-    let cmd = Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(has_exited);
+    let cmd = Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(is_cancelled);
     if options.secret != ApiSecret::InteractivePassword {
         let line = SecretString::from(format!("{}\n", password.expose_secret()));
         return Ok(run.node.run(&cmd.stdin(line))?);
@@ -207,6 +215,15 @@ fn copy_idle_database(run: &Run<'_>, snapshot: &mut Snapshot<'_>) -> anyhow::Res
             false => Ok(Progress::Pending("its database changed while it was being copied".to_owned())),
         }
     })
+}
+
+/// Removes the copy of corosync's key that `pvecm add --use_ssh` keeps until it exits (PVE/CLI/pvecm.pm).
+fn remove_temporary_directories(node: &Node) -> anyhow::Result<()> {
+    const PARENT: &str = "/var/lib/pve-cluster";
+    for name in node.list(PARENT)?.iter().filter(|name| name.starts_with(".pvecm_add.tmp.")) {
+        node.remove_tree(&format!("{PARENT}/{name}"))?;
+    }
+    Ok(())
 }
 
 /// Kills all other processes in this operation's unit. This is necessary because PVE's worker leaves the process group

@@ -11,7 +11,7 @@ use operation::Run;
 use operation::snapshot::Snapshot;
 use tools::{names, services};
 
-use super::{root_keys, watch};
+use super::{database, root_keys, watch};
 use crate::guests::staging;
 use crate::local_config;
 use crate::trust::CA_REMEDY;
@@ -85,24 +85,38 @@ pub(super) fn wait_until_quorate(
     })
 }
 
-fn wait_for_files(run: &Run<'_>, own_name: &str) -> anyhow::Result<Vec<String>> {
+/// Waits until /etc/pve has the cluster's files, and returns the other nodes in it. Until then, nothing may be written
+/// to /etc/pve: see [`database`].
+pub(super) fn wait_for_files(run: &Run<'_>, own_name: &str) -> anyhow::Result<Vec<String>> {
     let node = run.node;
+    // Only a database that this join has created may be discarded.
+    let mut may_discard = run.mark_value("snapshot").is_some() && run.mark_value(MEMBER_MARK).is_none();
+    // `pvecm add` may have been stopped at any point. pveproxy's own `pvecm updatecerts` is given time to create the CA,
+    // because it would otherwise write into the mount point.
+    let sign_of_change = if run.mark_value("pvecm").is_some() { database::NODES_DIR } else { ROOT_CA };
     run.deadline.wait(node, "the cluster's files to appear in /etc/pve", Duration::from_millis(100), || {
-        // Nodes that join together may briefly have quorum among themselves, with no file other than corosync.conf.
         if !node.exists(SHARED_CONF) {
             return Ok(Progress::Pending(format!("{SHARED_CONF} is missing")));
+        }
+        // This is checked first, because the cluster's database may arrive at any moment.
+        let is_changed = node.exists(sign_of_change);
+        if !database::is_received(node, own_name) {
+            if is_changed && std::mem::take(&mut may_discard) {
+                database::discard(run)?;
+            }
+            return Ok(Progress::Pending(format!(
+                "the members are missing from {}: on a member, read \"journalctl -u pve-cluster\"",
+                database::NODES_DIR
+            )));
         }
         if !node.exists(ROOT_CA) {
             return Ok(Progress::Pending(format!(
                 "{ROOT_CA} is missing; if the members lack it too, {CA_REMEDY}"
             )));
         }
-        let mut other_nodes = node.list("/etc/pve/nodes")?;
+        let mut other_nodes = node.list(database::NODES_DIR)?;
         other_nodes.retain(|name| name != own_name);
-        match other_nodes.is_empty() {
-            true => Ok(Progress::Pending("no other node in /etc/pve/nodes".to_owned())),
-            false => Ok(Progress::Done(other_nodes)),
-        }
+        Ok(Progress::Done(other_nodes))
     })
 }
 

@@ -8,6 +8,7 @@ mod api;
 pub mod backup;
 mod brokered;
 pub mod check;
+mod database;
 mod expect;
 mod finish;
 mod lock;

@@ -136,7 +136,7 @@ fn with_pvecm(
         )?;
         Ok(((), format!("admitted to a cluster of {} nodes", reply.nodes)))
     })?;
-    api::add(run, request, api_restart, &mut |run, has_exited| {
+    api::add(run, request, api_restart, &mut |run, is_cancelled| {
         // The key files and the section are removed when pvecm exits. If this process is killed, the next run removes
         // them with the help of the snapshot.
         let mut files = SshFiles::write(run.node, "ssh", &access)?;
@@ -144,8 +144,9 @@ fn with_pvecm(
         let section = Section::write(run.node, ssh_join.peer, &files.options())?;
         let extra_args = ["--use_ssh".to_owned(), "1".to_owned()];
         let args = api::pvecm_add_args(request, ssh_join.peer, &extra_args, ssh_join.nodeid, ssh_join.votes);
-        let output =
-            run.node.run(&Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(has_exited));
+        let output = run
+            .node
+            .run(&Cmd::new("pvecm", args, run.deadline.remaining(run.node)).cancelled_by(is_cancelled));
         section.remove()?;
         Ok(output?)
     })?;

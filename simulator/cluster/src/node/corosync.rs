@@ -206,6 +206,7 @@ impl World {
     /// `message_handler_req_exec_cfg_reload_config`). Returns whether that succeeded on this node.
     pub fn reload_corosync(&mut self, node: usize) -> bool {
         let (members, mut has_reloaded, mut announced_votes) = (self.listeners(node), false, None);
+        let was_quorate = self.is_quorate(node);
         for &member in &members {
             let loaded = self.load_corosync(member);
             let (Some(corosync), Some(new)) = (&mut self.nodes[member].corosync, loaded) else { continue };
@@ -224,6 +225,10 @@ impl World {
         }
         self.exchange_states(&members);
         self.expect_votes(&members, announced_votes);
+        let has_lost_quorum = was_quorate && !self.is_quorate(node);
+        if let Some(duration) = self.dropout.take_if(|_| has_lost_quorum) {
+            self.drop_out(node, duration);
+        }
         self.update_rings();
         has_reloaded
     }

@@ -1,5 +1,6 @@
 //! pmxcfs: a database on each node, replicated among the nodes of a ring (pve-cluster `src/pmxcfs`).
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -25,15 +26,23 @@ const MAX_FILE_SIZE: usize = 1 << 20;
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long after writing a new corosync.conf pmxcfs requests a reload (dcdb.c, `dcdb_sync_corosync_conf`).
 const RELOAD_DELAY: Duration = Duration::from_secs(1);
+/// The version of a database that pmxcfs has created and imported corosync.conf into (pmxcfs.c, `main`).
+const NEW_VERSION: u64 = 3;
+/// How often pve-ha-lrm writes its status, and how many changes that takes (PVE/HA/LRM.pm, `update_lrm_status`).
+const HA_STATUS_INTERVAL: Duration = Duration::from_secs(5);
+const HA_STATUS_CHANGES: usize = 3;
+/// The lines in the trace for a new database that gets quorum without the cluster's, and for its first change.
+pub const NEW_DATABASE_QUORATE: &str = "pmxcfs has quorum on a new database";
+pub const NEW_DATABASE_CHANGED: &str = "a new database is changed";
 const HANDLE_PREFIX: &str = "simulated pmxcfs database ";
 
 /// One version of a database.
 #[derive(Clone, Default)]
 pub struct Database {
     pub tree: Tree,
-    /// The number of changes, and the time of the last one. The database with the highest pair replaces the others in
-    /// its ring (dcdb.c, `dcdb_select_leader`).
-    version: (u64, Duration),
+    /// The number of changes, and the time of the last one in seconds. The database with the highest pair replaces the
+    /// others in its group. In a tie, that of the lowest node ID wins (dcdb.c, `dcdb_select_leader`).
+    version: (u64, u64),
 }
 
 /// A running pmxcfs.
@@ -49,6 +58,8 @@ pub struct Pmxcfs {
     /// Whether a write to the database has failed. On a standalone node, every later change fails too (memdb.c,
     /// `memdb->errors`). For a member, see [`World::has_pmxcfs_stopped`].
     pub is_broken: bool,
+    /// Whether it has left the group that replicates the database for a while. See [`World::drop_out`].
+    has_dropped_out: bool,
     /// What corosync last reported. pmxcfs keeps it when corosync stops (status.c, `cfs_status.clinfo`).
     config: Option<Arc<Config>>,
     members: BTreeMap<String, listings::Member>,
@@ -83,7 +94,7 @@ impl World {
             let entry = Entry::new(FileKind::File, conf.as_bytes(), 0o640, self.wall_clock());
             database = Arc::new(Database {
                 tree: Tree::from([(SHARED_CONF.into(), Entry { owner: OWNER, ..entry })]),
-                version: (2, self.now),
+                version: (NEW_VERSION, self.now.as_secs()),
             });
         }
         let is_clustered = !is_local && database.tree.contains_key(SHARED_CONF);
@@ -142,6 +153,46 @@ impl World {
         self.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.is_broken && pmxcfs.is_connected)
     }
 
+    /// Makes pmxcfs leave the group that replicates the database. It does so if a write is still in flight when the node
+    /// loses quorum (dcdb.c, `dcdb_deliver`). The node keeps its vote, and is still reported as online.
+    pub fn drop_out(&mut self, node: usize, duration: Duration) {
+        let Some(pmxcfs) = &mut self.nodes[node].pmxcfs else { return };
+        pmxcfs.has_dropped_out = true;
+        self.log(node, "pmxcfs leaves its group");
+        self.schedule(duration, Event::EndDropout(node));
+        self.schedule(HA_STATUS_INTERVAL, Event::WriteHaStatus);
+    }
+
+    pub fn end_dropout(&mut self, node: usize) {
+        let Some(pmxcfs) = &mut self.nodes[node].pmxcfs else { return };
+        pmxcfs.has_dropped_out = false;
+        self.log(node, "pmxcfs returns to its group");
+        self.synchronise_pmxcfs(node);
+    }
+
+    pub fn has_dropped_out(&self, node: usize) -> bool {
+        self.pmxcfs(node).is_some_and(|pmxcfs| pmxcfs.has_dropped_out)
+    }
+
+    pub fn is_outside_database_group(&self, node: usize) -> bool {
+        self.has_pmxcfs_stopped(node) || self.has_dropped_out(node)
+    }
+
+    /// Lets pve-ha-lrm write its status on every node whose directory exists. These writes decide which of two databases
+    /// is newer, so they are modelled only while a node has dropped out.
+    pub fn write_ha_status(&mut self) {
+        if !(0..self.nodes.len()).any(|node| self.has_dropped_out(node)) {
+            return;
+        }
+        for node in 0..self.nodes.len() {
+            if self.lookup(node, "/etc/pve/local", true).is_ok() {
+                // The daemon ignores errors.
+                let _ = (0..HA_STATUS_CHANGES).try_for_each(|_| self.change_pmxcfs(node, |_| ()));
+            }
+        }
+        self.schedule(HA_STATUS_INTERVAL, Event::WriteHaStatus);
+    }
+
     pub fn is_pmxcfs_quorate(&self, node: usize) -> bool {
         self.pmxcfs(node)
             .is_some_and(|pmxcfs| !pmxcfs.is_clustered || pmxcfs.is_connected && self.is_quorate(node))
@@ -150,12 +201,21 @@ impl World {
     /// Gives every member of the node's group the newest of their databases.
     pub fn synchronise_pmxcfs(&mut self, node: usize) {
         let group = self.pmxcfs_group(node);
-        let replicating = group.iter().rev().filter(|member| !self.has_pmxcfs_stopped(**member));
-        let databases = replicating.filter_map(|member| Some(self.pmxcfs(*member)?.database.clone()));
-        let newest = databases.max_by_key(|database| database.version);
+        let replicating = group.iter().filter(|member| !self.is_outside_database_group(**member));
+        let candidates = replicating.filter_map(|member| {
+            Some((self.pmxcfs(*member)?.database.clone(), self.corosync(*member)?.own.id))
+        });
+        let leader = candidates.min_by_key(|(database, id)| (Reverse(database.version), *id));
+        let newest = leader.map(|(database, _)| database);
+        if self.is_quorate(node) && newest.as_ref().is_some_and(|database| database.version.0 == NEW_VERSION)
+        {
+            self.log(node, NEW_DATABASE_QUORATE);
+        }
         for member in group {
             self.update_member_list(member);
-            let Some(newest) = newest.as_ref().filter(|_| !self.has_pmxcfs_stopped(member)) else { continue };
+            let Some(newest) = newest.as_ref().filter(|_| !self.is_outside_database_group(member)) else {
+                continue;
+            };
             if self.pmxcfs(member).is_some_and(|pmxcfs| !Arc::ptr_eq(&pmxcfs.database, newest)) {
                 self.log(member, &format!("pmxcfs receives version {} of the database", newest.version.0));
                 if self.store(member, newest.clone()) {
@@ -214,15 +274,24 @@ impl World {
         if pmxcfs.is_broken {
             return error(Errno::EIO);
         }
+        if pmxcfs.has_dropped_out {
+            return error(Errno::EBUSY);
+        }
+        let is_new = pmxcfs.is_clustered && pmxcfs.database.version.0 == NEW_VERSION;
         let mut database = Database {
             tree: pmxcfs.database.tree.clone(),
-            version: (pmxcfs.database.version.0 + 1, self.now),
+            version: (pmxcfs.database.version.0 + 1, self.now.as_secs()),
         };
         change(&mut database.tree);
         let conf = |database: &Database| database.tree.get(SHARED_CONF).map(|entry| entry.data.clone());
         let has_new_conf = pmxcfs.is_clustered && conf(&database) != conf(&pmxcfs.database);
         let database = Arc::new(database);
-        for member in if pmxcfs.is_clustered { self.pmxcfs_group(node) } else { vec![node] } {
+        let mut group = if pmxcfs.is_clustered { self.pmxcfs_group(node) } else { vec![node] };
+        group.retain(|member| !self.has_dropped_out(*member));
+        if is_new {
+            self.log(node, NEW_DATABASE_CHANGED);
+        }
+        for member in group {
             if self.store(member, database.clone()) && has_new_conf {
                 self.copy_corosync_conf(member, member == node);
             }

@@ -60,7 +60,7 @@ fn process_groups(world: &World, node: usize) -> String {
     let entry = |member: usize| listings::GroupMember {
         id: world.corosync(member).map_or(0, |corosync| corosync.own.id.into()),
         address: world.nodes[member].addresses[0].to_string(),
-        has_stopped: world.has_pmxcfs_stopped(member),
+        has_stopped: world.is_outside_database_group(member),
     };
     listings::process_groups(&Vec::from_iter(world.pmxcfs_group(node).into_iter().map(entry)))
 }

@@ -131,3 +131,6 @@ fn usable_credential(world: &World, node: usize) -> Option<String> {
     (world.text(node, SHADOW) != Some(shadow_file()) && !will_be_restored)
         .then(|| "root's password has not been restored".to_owned())
 }
+
+#[cfg(test)]
+mod dropout_tests;
