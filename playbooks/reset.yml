@@ -1,7 +1,8 @@
 ---
 # Dissolves the whole cluster, leaving standalone nodes that can form a new one. Guests are kept, but must be listed explicitly.
 #   ansible-playbook -i hosts.ini sddc.pve.reset -e pve_reset_confirm=<cluster name> [--limit node4] [--check --diff]
-# With --limit, only the selected nodes leave, and the remaining members remove them from the cluster.
+# With --limit, only the selected nodes leave, and the remaining members remove them from the cluster. If the selected nodes form a
+# separate cluster with the same name, that cluster is dissolved.
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
   vars:
@@ -20,5 +21,7 @@
         step: show_summary
         summary:
           modules: [sddc.pve.pve_cluster_reset, sddc.pve.pve_cluster_member]
-          next: "{{ 'To form a new cluster, run sddc.pve.site.' if __pve_reset_plan is defined else '' }}"
+          next: >-
+            {{ 'To join the nodes to the remaining cluster, run sddc.pve.site.' if __pve_reset_selection.is_separate | default(false)
+            else 'To form a new cluster, run sddc.pve.site.' if __pve_reset_plan is defined else '' }}
       run_once: true

@@ -126,6 +126,7 @@ Diagnoses:
   not-known: false
   unknown-node: false
   other-cluster: false
+  separate-clusters: false
   renamed: false
   removed: false
   remnants: false

@@ -64,6 +64,7 @@ mod report;
 mod rollback;
 mod runbooks;
 mod secrets;
+mod separate_clusters;
 mod simulated;
 mod ssh;
 mod stuck_states;
@@ -320,6 +321,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "recover",
         description: "each stuck state is diagnosed, the safe repairs are applied, and nothing else is changed",
         run: recover::run_all,
+    },
+    Scenario {
+        name: "separate-clusters",
+        description: "recover, check and site agree on which of two clusters with one name to keep, and their advice works",
+        run: separate_clusters::run,
     },
     Scenario {
         name: "trust",

@@ -2,6 +2,7 @@
 //! the nodes that see it and its consequences. This module performs no I/O.
 
 mod links;
+mod separate_clusters;
 mod text;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use result_docs::Documented;
 use serde::Serialize;
 
 use crate::ignoring::{CLUSTER_WIDE_CHECKS, CRITICAL, NODE_OFF, PRESENCE_CHECKS};
+pub use separate_clusters::report_separate_clusters;
 pub use text::lines;
 
 /// The result of inspecting one node.

@@ -32,10 +32,31 @@
   run_once: true
   any_errors_fatal: true
 
+- name: Gather facts from the selected nodes
+  sddc.pve.pve_cluster_info:
+  register: __pve_info
+  ignore_unreachable: true
+
+- name: Determine whether the selected nodes have a cluster of their own
+  sddc.pve.pve_reset_plan_info:
+    cluster_name: "{{ pve_reset_confirm }}"
+    hosts: "{{ __pve_hosts }}"
+    selected: "{{ ansible_play_hosts_all }}"
+  delegate_to: "{{ __pve_reachable | first | default(inventory_hostname) }}"
+  register: __pve_reset_selection
+  when: __pve_reachable | length > 0
+  run_once: true
+  any_errors_fatal: true
+
+- name: Dissolve the cluster of the selected nodes
+  ansible.builtin.include_tasks: whole.yml
+  when: __pve_reset_selection.is_separate | default(false)
+
 # Otherwise the cluster would still expect the votes of these nodes, and would accept the nodes again when they start.
 - name: Remove the nodes from the cluster
   ansible.builtin.include_role:
     name: sddc.pve.leave
+  when: not __pve_reset_selection.is_separate | default(false)
   vars:
     pve_leave_nodes: "{{ ansible_play_hosts_all }}"
     pve_leave_reachable: true

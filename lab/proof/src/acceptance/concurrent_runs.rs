@@ -16,8 +16,14 @@ use crate::lab::Node;
 use crate::wait;
 
 /// Text that must not appear in the output of any run, whether it succeeds or fails.
-const FORBIDDEN_OUTPUT: [&str; 5] =
-    ["panicked", "Traceback", "MODULE FAILURE", "the rollback also failed", "their CAs differ"];
+const FORBIDDEN_OUTPUT: [&str; 6] = [
+    "panicked",
+    "Traceback",
+    "MODULE FAILURE",
+    "the rollback also failed",
+    "separate clusters",
+    "different CAs",
+];
 /// Prints a node's cluster state, one item per line: a key followed by its value.
 const PRINT_CLUSTER_STATE: &str = "for file in /etc/corosync/authkey /etc/corosync/corosync.conf /etc/pve/corosync.conf /etc/pve/pve-root-ca.pem; do \
                     [ -e $file ] && echo \"$(basename $(dirname $file))/$(basename $file) $(sha256sum <$file)\"; done; \

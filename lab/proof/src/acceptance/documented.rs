@@ -140,6 +140,10 @@ const CHANGES: &[DocumentedCommand] = &[
 const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.ceph --check", "ceph"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph", "ceph"),
+    (
+        "ansible-playbook -i hosts.ini sddc.pve.reset --limit node2 -e pve_reset_confirm=prod",
+        "separate-clusters",
+    ),
     ("ansible-playbook -i hosts.ini sddc.pve.zfs --check", "zfs"),
     ("ansible-playbook -i hosts.ini sddc.pve.zfs", "zfs"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3", "ceph-faults"),
@@ -217,6 +221,11 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         &["recover", "member-absent"],
     ),
     ("Somebody ran `pvecm expected`", "ansible-playbook -i hosts.ini sddc.pve.check", &["report"]),
+    (
+        "Nodes that should be in one cluster each show a cluster of their own",
+        "ansible-playbook -i hosts.ini sddc.pve.recover",
+        &["separate-clusters"],
+    ),
     (
         "A guest does not start on one node, or a scheduled job does not run",
         "ansible-playbook -i hosts.ini sddc.pve.check",

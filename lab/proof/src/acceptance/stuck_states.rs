@@ -69,7 +69,7 @@ fn link_options(node: Node) -> String {
 }
 
 /// Creates a cluster by hand, as an administrator would.
-fn create_manually(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
+pub(super) fn create_manually(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
     ctx.sh(node, &format!("pvecm create {CLUSTER} {}", link_options(node)))?;
     ctx.wait_until(node, IS_WRITABLE)
 }

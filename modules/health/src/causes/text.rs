@@ -48,7 +48,7 @@ pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
     lines
 }
 
-/// Splits `text` where a line may break. Quoted text, and a playbook with its `-e` options, each count as one word, so
+/// Splits `text` where a line may break. Quoted text, and a playbook with its options, each count as one word, so
 /// that commands can be pasted.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
@@ -56,7 +56,9 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     let is_separator = move |character: char| {
         end += character.len_utf8();
         is_quoted ^= character == '"';
-        let is_command = is_quoted || text[end..].starts_with("-e ") || text[..end].ends_with(" -e ");
+        let (before, after) = text.split_at(end);
+        let is_beside = |option: &str| after.starts_with(option.trim_start()) || before.ends_with(option);
+        let is_command = is_quoted || is_beside(" -e ") || is_beside(" --limit ");
         character.is_whitespace() && !(is_command && character == ' ')
     };
     text.split(is_separator).filter(|word| !word.is_empty())
@@ -102,6 +104,7 @@ mod tests {
     #[test]
     fn playbook_stays_on_one_line_with_its_variables() {
         assert_on_one_line("sddc.pve.remove -e pve_remove=zürich -e pve_remove_force=true");
+        assert_on_one_line("sddc.pve.reset --limit pve2,pve3 -e pve_reset_confirm=prod");
     }
 
     fn assert_on_one_line(command: &str) {

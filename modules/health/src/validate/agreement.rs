@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use formats::finding::Finding;
 
-use super::view::is_nonce_visible;
+use super::view::{View, is_nonce_visible};
 use super::{Subject, members};
 
 pub(super) fn replicated(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Some(views) = &subject.expected.views else { return Finding::skipped("no views were supplied") };
     let views_with_nonce: Vec<_> = views
         .iter()
-        .filter(|view| view.node != subject.facts.node)
+        .filter(|view| view.node != subject.facts.node && !is_of_separate_cluster(view, subject))
         .filter_map(|view| Some((view, view.nonce.as_deref()?)))
         .collect();
     if views_with_nonce.is_empty() {
@@ -62,6 +62,19 @@ pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let (Some(own_view), Some(views)) = (own_view, &subject.expected.views) else {
         return Finding::skipped("no views were supplied");
     };
+    let separate = views.iter().filter(|view| is_of_separate_cluster(view, subject));
+    let separate: Vec<String> = separate.map(|view| view.node.clone()).collect();
+    if !separate.is_empty() {
+        return Finding::failed_due_to(
+            format!(
+                "{} and {} are in separate clusters with the same name",
+                own_view.node,
+                separate.join(", ")
+            ),
+            "run sddc.pve.recover, which shows which cluster to keep",
+            separate,
+        );
+    }
     let (mut problems, mut differing_nodes) = (Vec::new(), Vec::new());
     for view in views.iter().filter(|view| view.node != own_view.node) {
         let differences = own_view.differences(view);
@@ -83,4 +96,11 @@ pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         "a member that pmxcfs cannot reach keeps an outdated view: on that node, run systemctl restart pve-cluster",
         differing_nodes,
     )
+}
+
+/// Returns whether a view comes from a cluster with the same name that has no node in common with this one.
+fn is_of_separate_cluster(view: &View, subject: &Subject<'_>) -> bool {
+    view.cluster == subject.cluster.name
+        && view.link_addresses.contains_key(&view.node)
+        && view.link_addresses.keys().all(|name| subject.cluster.node(name).is_none())
 }

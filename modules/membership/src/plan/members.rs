@@ -10,6 +10,7 @@ use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
 
 use super::{Action, Decision, Decisions, Request, refusal};
+use crate::recovery::separate_clusters;
 
 const LINKS_REMEDY: &str = ". To change its links, run sddc.pve.links";
 
@@ -62,7 +63,10 @@ pub(super) fn find<'a>(request: &'a Request, decisions: &mut Decisions) -> Disco
     if members.is_empty() {
         return Discovery::NoCluster;
     }
-    if let Some(reason) = conflicting_clusters(&members) {
+    if let Some(problem) = separate_clusters::diagnose(&request.cluster_name, &request.nodes) {
+        return Discovery::Conflict(format!("{}: {}", problem.finding, problem.remedy()));
+    }
+    if let Some(reason) = differing_cas(&members) {
         return Discovery::Conflict(reason);
     }
     // A member without a certificate has not finished its own join.
@@ -109,8 +113,8 @@ fn find_pending_nodes<'a>(request: &'a Request, view: &ClusterConfig, quorum: &Q
     names.unwrap_or_default()
 }
 
-/// Detects separate clusters with the same name, which have different CAs. Returns the reason for refusing them.
-fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
+/// Returns the reason for a refusal if the members of one cluster have different CAs.
+fn differing_cas(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) -> Option<String> {
     let mut nodes_by_ca: BTreeMap<&str, &str> = BTreeMap::new();
     for (node, facts, _) in members.iter().filter(|(_, facts, _)| facts.pmxcfs.mounted) {
         if let Some(key) = &facts.ca_key_digest {
@@ -131,13 +135,11 @@ fn conflicting_clusters(members: &[(&DesiredNode, &NodeFacts, &ClusterConfig)]) 
     (nodes.len() > 1).then(|| match members.iter().find(is_cut_off) {
         Some((node, ..)) => format!(
             "{names} have different CAs. {} has no quorum, so it may have missed a rotation: run \
-             sddc.pve.recover. If they are in different clusters with the same name, keep one cluster, and dissolve the \
-             others with sddc.pve.reset",
+             sddc.pve.recover",
             node.name
         ),
         None => format!(
-            "{names} are in different clusters with the same name (their CAs differ): keep one cluster, and dissolve \
-             the others with sddc.pve.reset"
+            "{names} have different CAs: if the CA was being rotated, run again. Otherwise run sddc.pve.recover"
         ),
     })
 }

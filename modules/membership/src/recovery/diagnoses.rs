@@ -57,6 +57,13 @@ pub const DIAGNOSES: &[Check] = &[
         (),
     ),
     Check::mandatory(
+        "separate-clusters",
+        "The nodes do not form several clusters with the same name. C(check) and C(site) report this too.",
+        "Keep the cluster that has the guests, dissolve the others with the command in the message, and run `site`. See \
+         [Several clusters with the same name](troubleshooting.md#several-clusters-with-the-same-name).",
+        (),
+    ),
+    Check::mandatory(
         "renamed",
         "Every member still has the name under which it joined.",
         "Restore the previous name with the commands in the message, and use that name in the inventory. To change a \

@@ -17,6 +17,7 @@ mod members;
 mod non_members;
 mod partitions;
 mod problem;
+pub mod separate_clusters;
 mod spare_link;
 
 use formats::corosync_conf::CorosyncConf;
@@ -85,8 +86,11 @@ impl Diagnosis {
 }
 
 /// Diagnoses a cluster. Each remedy is listed before those that depend on it: quorum comes first overall, and pmxcfs
-/// first on each node.
+/// first on each node. If there are several clusters with this name, nothing else is diagnosed.
 pub fn diagnose(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
+    if let Some(problem) = separate_clusters::diagnose(cluster, nodes) {
+        return Diagnosis { diagnoses: vec![problem], ..Diagnosis::default() };
+    }
     let mut diagnosis = find_problems(cluster, nodes);
     for facts in nodes.iter().filter_map(DesiredNode::facts) {
         report_pmxcfs_first(&mut diagnosis, facts);

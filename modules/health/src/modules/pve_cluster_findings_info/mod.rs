@@ -68,7 +68,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     compare_views(node, &mut observations, &expected, Duration::from_secs(args.timeout))?;
 
     let mut problems = causes::problems(&observations, &expected.ignore);
-    causes::refer_to_recover(&mut problems, &membership::recovery::diagnose(&cluster, &nodes));
+    let diagnosis = membership::recovery::diagnose(&cluster, &nodes);
+    causes::refer_to_recover(&mut problems, &diagnosis);
+    causes::report_separate_clusters(&mut problems, &diagnosis);
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
     let mut display_lines =
         causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());
@@ -227,6 +229,39 @@ mod tests {
         let result = fields(run_module(run, &member.node(), &invocation(&MODULE, args)));
         assert_eq!(result["ok"], false, "{result:?}");
         assert_eq!(result["findings"][0]["finding"], "the node is in cluster \"oracle\", not in \"prod\"");
+    }
+
+    #[test]
+    fn clusters_with_the_same_name_are_one_problem() {
+        let conf = golden::file_in("05-single-node/files/corosync-conf-pve");
+        let first = Fake::member("pve1", "10.88.0.11", &conf);
+        let second = Fake::member("pve2", "10.88.0.12", &conf.replace("pve1", "pve2").replace(".11", ".12"));
+        let mut hosts = Vec::new();
+        let mut seen = json!({});
+        for (name, address, fake) in [("pve1", "10.88.0.11", &first), ("pve2", "10.88.0.12", &second)] {
+            crate::validate::tests::link_root_keys(fake);
+            let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
+            let call =
+                invocation(&crate::modules::pve_cluster_validate::MODULE, json!({"report_only": true}));
+            let result = fields(run_module(crate::modules::pve_cluster_validate::run, &fake.node(), &call));
+            hosts.push(json!({"host": name, "reached_at": address, "info": result["info"]}));
+            seen[name] = json!({"checks": result["checks"], "view": result["view"], "ok": true});
+        }
+        hosts[1]["info"]["guests"] = json!([{"vmid": 100, "kind": "qemu"}]);
+        let args = json!({"hosts": hosts, "seen": seen, "timeout": 1, "report_only": true});
+        let result = fields(run_module(run, &first.node(), &invocation(&MODULE, args)));
+        let [finding] = result["findings"].as_array().unwrap().as_slice() else {
+            panic!("{}", result["findings"])
+        };
+        assert_eq!(
+            finding["finding"],
+            "2 separate clusters are named \"oracle\": pve1 (no guests), pve2 (1 guest)"
+        );
+        let command = "run sddc.pve.reset --limit pve1 -e pve_reset_confirm=oracle";
+        assert!(finding["hint"].as_str().unwrap().ends_with(command), "{finding}");
+        // The four modules' play has only these checks.
+        let checks = result["checks"]["pve1"].to_string();
+        assert!(checks.contains("separate clusters") && !checks.contains("pve-cluster\""), "{checks}");
     }
 
     #[test]

@@ -6,8 +6,11 @@ pub mod spec;
 use std::collections::BTreeSet;
 
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
+use formats::inventory::hosts;
 
+use crate::modules::pve_inventory_info;
 use crate::modules::pve_leave_plan_info::disarm_duration;
+use crate::recovery::separate_clusters;
 use spec::{Args, Output};
 
 /// Entry point and specification of the module.
@@ -28,8 +31,10 @@ pub fn run(args: Args) -> ModuleResult<Output> {
         )));
     }
     let batches = args.looks.len().div_ceil(args.forks.max(1)) as u64;
-    Ok(Outcome::unchanged("no member is left behind")
-        .returning(Output { lifetime: disarm_duration(args.timeout * batches) }))
+    let lifetime = disarm_duration(args.timeout * batches);
+    let nodes = hosts::nodes(&pve_inventory_info::hosts(args.hosts)?, &args.cluster_name);
+    let is_separate = separate_clusters::are_whole_clusters(&args.cluster_name, &nodes, &args.selected);
+    Ok(Outcome::unchanged("no member is left behind").returning(Output { lifetime, is_separate }))
 }
 
 #[cfg(test)]

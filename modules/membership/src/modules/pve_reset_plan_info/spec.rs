@@ -7,14 +7,22 @@ use module_support::limits;
 use module_support::shared_spec::TIMEOUT_RANGE;
 use serde::Deserialize;
 
+use crate::modules::pve_inventory_info::spec::HostEntry;
+
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
 pub struct Args {
-    /// Name of the cluster, used in messages.
+    /// Name of the cluster.
     pub cluster_name: String,
     /// The result of M(sddc.pve.pve_cluster_reset) in check mode on each node.
-    #[option(kind = Dict, max_items = limits::NODES)]
+    #[option(kind = Dict, max_items = limits::NODES, default = [])]
     pub looks: Vec<CheckResult>,
+    /// The hosts of the inventory group, in the format that M(sddc.pve.pve_inventory_info) accepts.
+    #[option(max_items = limits::NODES, default = [])]
+    pub hosts: Vec<HostEntry>,
+    /// The hosts that are reset, if the others stay as they are.
+    #[option(default = [])]
+    pub selected: Vec<String>,
     /// Number of nodes that Ansible resets concurrently.
     #[option(default = 5)]
     pub forks: usize,
@@ -36,6 +44,8 @@ pub struct CheckResult {
 pub struct Output {
     /// Maximum time for which HA is disarmed, in seconds.
     pub lifetime: u64,
+    /// Whether O(selected) consists of whole clusters that only share their name with the cluster of the other hosts.
+    pub is_separate: bool,
 }
 
 /// The module's specification, from which its documentation is generated.
@@ -49,7 +59,10 @@ pub static SPEC: Spec = Spec {
     ..Spec::new(
         "pve_reset_plan_info",
         "Plan the reset of a whole Proxmox VE cluster",
-        &["Fails if an online member would be left behind without quorum."],
+        &[
+            "Fails if an online member would be left behind without quorum.",
+            "If only some hosts are reset, determines whether they are a whole cluster.",
+        ],
     )
 }
 .strip_docs();

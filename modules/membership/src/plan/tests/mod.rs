@@ -178,7 +178,7 @@ fn two_clusters_with_the_same_name_are_detected() {
         vec![member("pve1", &conf_without(&["pve2", "pve3"]), None), node("pve2", gather_facts(&other))];
     let plan = plan(&request(nodes));
     assert_eq!(actions(&plan), [Refuse, Refuse]);
-    assert!(reason(&plan, "pve1").contains("different clusters with the same name"));
+    assert!(reason(&plan, "pve1").contains("2 separate clusters are named"));
 }
 
 #[test]
