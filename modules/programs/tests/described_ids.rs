@@ -23,11 +23,12 @@ const REPORTERS: [(&str, &[&str]); 8] = [
 ];
 
 /// The ways in which code reports an ID. The group captures a string literal, a bare ID, a constant or a variable.
-const ID_PATTERNS: [&str; 7] = [
+const ID_PATTERNS: [&str; 8] = [
     r#"Finding::(?:error|from_check)\(\s*([^,]+),"#,
     r#"[^.\w]refusal\(\s*("[^"]*"|[A-Z_]+),"#,
     r#"\brefuse_if\([^";]*,\s*("[^"]*"),"#,
     r#"\bdiagnosis\.add\(\s*[\w:]+,\s*([^,]+),"#,
+    r#"\bSome\(Problem \{ id: ([A-Z_]+),"#,
     r#"(?:["']|msg: )\[(?:ERROR |WARNING )?([a-z][a-z0-9-]*|\{[A-Z_]+\}|\{[a-z_]*id\})\] "#,
     r#"\s\[(?:ERROR |WARNING )?([a-z][a-z0-9]*-[a-z0-9-]+)\] [\w{]"#,
     r#"pve_ignore_checks=(\{[A-Z_]+\})"#,
@@ -129,7 +130,7 @@ fn every_diagnosis_of_recover_is_staged_by_a_scenario() {
     let read_scenario = |name: &str| {
         std::fs::read_to_string(checkout().join(format!("lab/proof/src/acceptance/{name}.rs"))).expect(name)
     };
-    let scenarios = ["advice", "recover", "stuck_states"].map(read_scenario).concat();
+    let scenarios = ["advice", "recover", "separate_clusters", "stuck_states"].map(read_scenario).concat();
     for id in ids(membership::recovery::DIAGNOSES) {
         assert!(scenarios.contains(&format!("[{id}]")), "no scenario follows the advice for {id}");
     }
