@@ -143,8 +143,12 @@ impl Caller for Host {
                 });
             }
             Call::Join(args, result) => {
-                let request =
-                    JoinRequest { name: self.name.clone(), public_key: "k".repeat(44), address: None };
+                let request = JoinRequest {
+                    name: self.name.clone(),
+                    public_key: "k".repeat(44),
+                    address: None,
+                    addresses: Vec::new(),
+                };
                 let output =
                     pve_cluster_join::spec::Output { join_request: Some(request), ..Default::default() };
                 *result = self.simulate("pve_cluster_join", &name(&args.state), |state| match state {
