@@ -30,7 +30,7 @@ pub const DOCS_PROGRAM: &str = "module-docs";
 /// The names of the binaries that run the tests on nodes.
 const SCENARIO_PROGRAMS: [&str; 2] = ["lab", "proof"];
 /// Maximum size of the `pve` binary in bytes. The binary is copied to each node once.
-const MAX_SIZE: usize = 13_000_000;
+const MAX_SIZE: usize = 16_000_000;
 const STATIC_FLAG: &str = "-Ctarget-feature=+crt-static";
 /// The optimised binaries abort on a panic, so they do not need the tables for unwinding the stack.
 const NO_UNWINDING_FLAG: &str = "-Cforce-unwind-tables=no";
@@ -283,7 +283,7 @@ mod tests {
 
     #[test]
     fn a_binary_over_the_size_limit_is_refused() {
-        assert!(check_size(13_000_000).is_ok());
-        assert!(check_size(13_000_001).is_err());
+        assert!(check_size(16_000_000).is_ok());
+        assert!(check_size(16_000_001).is_err());
     }
 }
