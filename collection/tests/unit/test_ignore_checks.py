@@ -174,6 +174,7 @@ def test_id_that_can_be_ignored_in_several_tables_means_the_same_in_each():
         "no-remnants": ["Preflight checks", "Cluster health"],
         # The preflight checks anticipate what the validation after a join would report.
         "links-connected": ["Preflight checks", "Cluster health"],
+        "link-networks": ["Preflight checks", "Cluster health"],
         "services-enabled": ["Preflight checks", "Cluster health"],
         "ceph-services": ["Removing a node", "Resetting a node"],
     }

@@ -6,6 +6,7 @@ typed 'journalctl -b -p err'
 typed 'journalctl -u corosync'; says 'Corosync Cluster Engine'
 typed 'journalctl -u pve-cluster'; says pve-cluster.service
 typed 'journalctl -u {}' {}=ssh; says ssh.service
+typed 'journalctl -u ssh'; says ssh.service
 typed 'journalctl -u UNIT' UNIT=pveproxy; says pveproxy.service
 typed 'journalctl -t sddc-pve'; says '"operation"'
 typed 'journalctl -u corosync-qdevice'
@@ -50,6 +51,11 @@ echo "pve9 $(cat key.pub)" >known_hosts
 typed 'ssh-keygen -R NAME -f FILE' NAME=pve9 FILE=known_hosts; [ ! -s known_hosts ]
 mv /etc/ssh/ssh_host_ecdsa_key* .
 typed 'ssh-keygen -A'; [ -s /etc/ssh/ssh_host_ecdsa_key ]; mv ssh_host_ecdsa_key* /etc/ssh
+cp -a /etc/ssh/ssh_host_* .
+typed 'rm /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh'
+[ "$(ssh-keyscan -t ed25519 127.0.0.1 2>/dev/null | grep -v '^#' | cut -d' ' -f3)" = "$(cut -d' ' -f2 /etc/ssh/ssh_host_ed25519_key.pub)" ]
+[ "$(cat ssh_host_ed25519_key.pub)" != "$(cat /etc/ssh/ssh_host_ed25519_key.pub)" ]
+mv ssh_host_* /etc/ssh && systemctl restart ssh
 ssh-keygen -q -p -N secret -f key
 answer=$'secret\n\n' typed 'ssh-keygen -p -f {}' {}=key; ssh-keygen -y -P '' -f key >/dev/null
 

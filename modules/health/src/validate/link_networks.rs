@@ -86,7 +86,7 @@ fn remedy(facts: &NodeFacts, nodes: &[ClusterNode]) -> String {
     };
     match model.and_then(|model| model.links.iter().map(entry).collect::<Option<Vec<_>>>()) {
         Some(entries) => format!(
-            "remove any pve_link variables that say otherwise, and run sddc.pve.links -e '{{\"pve_links\": {{{}}}}}'",
+            "remove any pve_link0 to pve_link7 that say otherwise, and run sddc.pve.links -e '{{\"pve_links\": {{{}}}}}'",
             entries.join(", ")
         ),
         None => "set each node's pve_link0 and further links to addresses in the same networks, and run sddc.pve.links".to_owned(),

@@ -251,7 +251,7 @@ fn clone_warning(cluster: &Cluster<'_>, checked: &CheckedNodes, node: &CheckedNo
         .find(|other| *other != node.name())?;
     Some(format!(
         "{} has the same SSH host key as {twin}, so either can decrypt the other's token: on the clone, run \"rm \
-         /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh\", then \"ssh-keygen -R\" for it on the controller, \
+         /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh\", then remove its old key on the controller, \
          and sddc.pve.trust if it has joined",
         node.name()
     ))
