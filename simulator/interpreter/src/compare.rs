@@ -109,8 +109,10 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
     }
     let venv =
         std::env::var_os("SDDC_PVE_VENV").map_or(Path::new(REPOSITORY).join("target/venv"), PathBuf::from);
+    // In a user's play, several hosts may delegate a task to the same node, which must get their calls in the recorded order.
+    let forks = if Path::new(&play.playbook).is_absolute() { 1 } else { FORKS };
     let output = Command::new(venv.join("bin/ansible-playbook"))
-        .args(["-i", "hosts.json", "-e", "@extra.json", "-c", "sddc.pve.replay", "-f", &FORKS.to_string()])
+        .args(["-i", "hosts.json", "-e", "@extra.json", "-c", "sddc.pve.replay", "-f", &forks.to_string()])
         .arg(collection.join("playbooks").join(format!("{}.yml", play.playbook)))
         .current_dir(directory)
         .envs([("PWD", directory), ("ANSIBLE_COLLECTIONS_PATH", directory), ("ANSIBLE_HOME", directory)])

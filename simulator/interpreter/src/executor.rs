@@ -6,6 +6,7 @@ use std::time::Duration;
 use minijinja::Value;
 use serde_json::{Value as Json, json};
 
+use crate::formation::Formation;
 use crate::load::{Task, list};
 use crate::plugins::{Action, Progress};
 use crate::template::{first_false, items, render, to_json};
@@ -15,6 +16,7 @@ use crate::{Call, Fields, Hosts, Reply, Stop, builtin, fields, is_set, unsupport
 pub struct Executor<'a> {
     hosts: &'a mut dyn Hosts,
     pub files: BTreeMap<String, Vec<u8>>,
+    pub formation: Formation,
     connected: BTreeSet<String>,
     /// The arguments that all steps of `pve_site` share.
     run: Fields,
@@ -39,7 +41,7 @@ fn caught(job: Result<Job, Stop>) -> Result<Job, Stop> {
 impl<'a> Executor<'a> {
     pub fn new(hosts: &'a mut dyn Hosts, files: BTreeMap<String, Vec<u8>>) -> Self {
         let run = fields(json!({"run_id": hosts.random_text(20), "key": hosts.random_text(43)}));
-        Self { hosts, files, connected: BTreeSet::new(), run }
+        Self { hosts, files, formation: Formation::default(), connected: BTreeSet::new(), run }
     }
 
     /// Returns the task's result for each scope.
@@ -192,6 +194,7 @@ impl<'a> Executor<'a> {
             Some(result) => Ok(Job::Done(evaluate(result, scope)?.0)),
             None => {
                 let mut action = Action::new(&task, fields(args), host, &variables, &self.run)?;
+                self.formation.add_arguments(&mut action, &task, &variables)?;
                 if action.confirms_network_change(&task) {
                     action.args.insert("attempt".into(), self.hosts.random_text(16).into());
                 }
@@ -203,9 +206,10 @@ impl<'a> Executor<'a> {
         }
     }
 
-    fn receive(&mut self, mut action: Box<Action>, reply: Reply, scope: &Scope) -> Result<Job, Stop> {
+    fn receive(&mut self, mut action: Box<Action>, mut reply: Reply, scope: &Scope) -> Result<Job, Stop> {
         let source = scope.task.source;
         let is_lost = matches!(reply, Reply::Unreachable(_));
+        self.formation.receive(&mut reply, &action, &scope.task);
         let progress = action.receive(reply, &scope.task, &scope.value());
         if is_lost || matches!(progress, Progress::Reconnect) || is_set(&action.args, "disconnect") {
             self.connected.remove(&action.host);

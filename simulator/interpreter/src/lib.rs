@@ -4,6 +4,7 @@ mod builtin;
 mod compare;
 mod executor;
 mod filters;
+mod formation;
 mod iterator;
 mod load;
 mod plugins;

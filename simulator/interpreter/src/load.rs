@@ -72,6 +72,7 @@ pub struct Context {
     pub directory: PathBuf,
     pub when: Vec<&'static Json>,
     pub keywords: BTreeMap<&'static str, &'static Json>,
+    pub has_rescue: bool,
     pub roles: RoleVariables,
     pub vars: Vec<&'static Fields>,
     /// The variables of includes, which take precedence over registered results.
@@ -83,6 +84,7 @@ impl Context {
     pub fn enter(&self, source: &'static Json) -> Self {
         let mut inner = self.clone();
         inner.when.extend(list(&source["when"]));
+        inner.has_rescue |= !list(&source["rescue"]).is_empty();
         inner.vars.extend(source["vars"].as_object());
         inner.keywords.extend(INHERITED.split(' ').filter_map(|name| Some((name, source.get(name)?))));
         inner
@@ -104,6 +106,11 @@ impl Task {
 
     pub fn args(&self) -> &'static Json {
         &self.source[self.action]
+    }
+
+    /// Whether the task is outside the collection's roles.
+    pub fn is_users(&self) -> bool {
+        !self.context.directory.starts_with(role_directory(""))
     }
 
     pub fn keyword(&self, name: &str) -> Option<&'static Json> {

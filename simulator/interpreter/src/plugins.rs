@@ -1,5 +1,5 @@
 //! What the action plugins do to a module's arguments and results: `_binary.py`, `pve_site.py`, `pve_cluster_join.py` and
-//! `pve_network.py`.
+//! `pve_network.py`. What they add in a user's play is in `formation.rs`.
 
 use anyhow::Context;
 use minijinja::{Error, Value};
@@ -11,7 +11,7 @@ use crate::template::{evaluate, get, is_omit, items, render, to_json};
 use crate::{Fields, Reply, Stop, fields, is_set, unsupported};
 
 const SITE: &str = "sddc.pve.pve_site";
-const JOIN: &str = "sddc.pve.pve_cluster_join";
+pub const JOIN: &str = "sddc.pve.pve_cluster_join";
 pub const PING: &str = "ansible.legacy.ping";
 /// The plugin tries once a second, for the default duration of the trial and a margin.
 const NETWORK_ATTEMPTS: u64 = 135;

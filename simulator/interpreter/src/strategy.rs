@@ -100,6 +100,7 @@ impl Run<'_> {
         }
         items.extend(loader.tasks(&source["tasks"], context)?);
         load::flatten(&items, &mut order);
+        self.executor.formation.begin_play();
         let failed = self.failed();
         let lost_before = failed.len() + self.unreachable.len();
         self.states =

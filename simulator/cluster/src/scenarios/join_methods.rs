@@ -13,6 +13,8 @@ use crate::scheduler::Simulation;
 use crate::world::World;
 
 const FOUR_MODULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../molecule/modules/converge");
+const FOUR_MODULES_OF_1_3: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../lab/proof/users/8cd0e11e/four-modules");
 const ROOT_PASSWORD: &str = "correct horse: 100% battery";
 const ADMIN_USER: &str = "clusteradmin";
 /// The default of `pve_join_token_ttl`. No key that `site` issues is valid for longer.
@@ -48,6 +50,14 @@ pub fn scenarios() -> Vec<Scenario> {
         Scenario {
             playbook: FOUR_MODULES,
             ..site("four-modules", "The README's play creates a cluster and joins two nodes", &[0, 1, 2])
+        },
+        Scenario {
+            playbook: FOUR_MODULES_OF_1_3,
+            ..site(
+                "four-modules-once",
+                "The same with the play of 1.3.0, which issues all tokens at once",
+                &[0, 1, 2],
+            )
         },
         // The first node has no quorum until the second is online, so its API cannot undo the admission.
         Scenario {
