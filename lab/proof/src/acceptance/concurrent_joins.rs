@@ -41,6 +41,8 @@ pub const SCENARIOS: &[Scenario] = &[
 ];
 
 const README_PLAYBOOK: &str = "molecule/modules/converge.yml";
+/// The README's play uses both links of the lab's inventory.
+const README_LINKS: u8 = 2;
 const METHODS_PLAYBOOK: &str = "lab/proof/together/methods.yml";
 const MODULES: &str = "pve_preflight,pve_cluster_create,pve_cluster_join,pve_cluster_validate";
 const DROP_IN_PATH: &str = "/etc/systemd/system/corosync.service.d/old.conf";
@@ -59,9 +61,9 @@ fn play<'a>(ctx: &ScenarioContext<'a>, playbook: impl AsRef<Path>, label: &str) 
         .args(["-e".to_owned(), format!("root_password={PASSWORD}")])
 }
 
-/// Verifies that the nodes form one cluster over one link, and that no join lock or credential is left behind.
-fn ensure_formed(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
-    independent_check::await_healthy(&ctx.lab, nodes, 1)?;
+/// Verifies that the nodes form one cluster with this number of links, and that no join lock or credential is left behind.
+fn ensure_formed(ctx: &ScenarioContext<'_>, nodes: &[Node], links: u8) -> Result<()> {
+    independent_check::await_healthy(&ctx.lab, nodes, links)?;
     let list_leftovers =
         "cat /etc/pve/user.cfg /etc/pve/priv/authorized_keys | grep -e sddc-pve-join -e sddc-pve-token; true";
     ensure_eq("leftover join locks and tokens", &String::new(), &ctx.sh(nodes[0], list_leftovers)?)
@@ -90,7 +92,7 @@ fn nine_from_a_library(ctx: &ScenarioContext<'_>) -> Result<()> {
     };
     start(&ctx.lab, &nodes[..1], FAST_INTERVAL)?;
     run("first")?;
-    ensure_formed(ctx, &nodes)?;
+    ensure_formed(ctx, &nodes, README_LINKS)?;
     stop_and_verify(&ctx.lab, &nodes[..1])?;
     ensure_no_changes(&run("again")?)
 }
@@ -104,7 +106,7 @@ fn every_method(ctx: &ScenarioContext<'_>) -> Result<()> {
     for (label, count, variables) in single_methods.into_iter().chain([("mixed", 5, mixed)]) {
         let nodes = ctx.fresh(count)?;
         play(ctx, METHODS_PLAYBOOK, label).args(["-e".to_owned(), variables.to_string()]).succeed()?;
-        ensure_formed(ctx, &nodes).with_context(|| label)?;
+        ensure_formed(ctx, &nodes, 1).with_context(|| label)?;
     }
     Ok(())
 }
@@ -117,7 +119,7 @@ fn tokens(ctx: &ScenarioContext<'_>) -> Result<()> {
     play(ctx, README_PLAYBOOK, "check").args(["--check"]).succeed()?;
     ctx.ensure_unchanged_except(&before, &["/root/.ansible"])?;
     play(ctx, README_PLAYBOOK, "first").succeed()?;
-    ensure_formed(ctx, &members)?;
+    ensure_formed(ctx, &members, README_LINKS)?;
     ensure_no_changes(&play(ctx, README_PLAYBOOK, "again").succeed()?)?;
 
     // Adding four votes at the same time would cost the three members their quorum. Each token lists a different member
@@ -142,7 +144,7 @@ fn tokens(ctx: &ScenarioContext<'_>) -> Result<()> {
             .into_iter()
             .try_for_each(|join| join.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })?;
-    ensure_formed(ctx, &nodes)?;
+    ensure_formed(ctx, &nodes, README_LINKS)?;
     stop_and_verify(&ctx.lab, &members).map(drop)
 }
 
@@ -191,7 +193,7 @@ fn corosync_exits(ctx: &ScenarioContext<'_>) -> Result<()> {
         }
         ctx.sh(nodes[2], &format!("rm {DROP_IN_PATH}; systemctl daemon-reload"))?;
         ensure!(run("joins", "pve1,pve3")?.is_success, "{method}: pve3 did not join afterwards");
-        ensure_formed(ctx, &nodes)?;
+        ensure_formed(ctx, &nodes, 1)?;
     }
     Ok(())
 }

@@ -176,10 +176,12 @@ pub(super) fn public_examples(ctx: &ScenarioContext<'_>) -> Result<BTreeMap<Stri
 }
 
 impl Examples<'_> {
-    /// Forms a cluster of three fresh nodes with the README's play.
+    /// Forms a cluster of three fresh nodes with the README's play. It has one link, so that an example can add another.
     fn form(&self, ctx: &ScenarioContext<'_>) -> Result<Vec<Node>> {
         let nodes = ctx.fresh(3)?;
-        Play::new(ctx.project, "molecule/modules/converge.yml", ctx.dir().join("form.log")).succeed()?;
+        Play::new(ctx.project, "molecule/modules/converge.yml", ctx.dir().join("form.log"))
+            .inventory(super::link_networks::without_links(ctx)?)
+            .succeed()?;
         Ok(nodes)
     }
 
