@@ -65,6 +65,7 @@ mod rollback;
 mod runbooks;
 mod secrets;
 mod separate_clusters;
+mod shapes;
 mod simulated;
 mod ssh;
 mod stuck_states;
@@ -382,6 +383,7 @@ const LISTS: &[&[Scenario]] = &[
     cross_check::SCENARIOS,
     concurrent_controllers::SCENARIOS,
     concurrent_joins::SCENARIOS,
+    shapes::SCENARIOS,
     broken_states::SCENARIOS,
     advice::SCENARIOS,
     inventories::SCENARIOS,
