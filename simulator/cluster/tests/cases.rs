@@ -48,7 +48,7 @@ enum Match {
 
 /// Faults that the product once did not recover from, or only with more effort. Effect numbers change with the product,
 /// so each case is found by an optional node name and a part of the line `PROCESS: EFFECT`.
-const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 29] = [
+const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 30] = [
     // The new corosync key is empty, and the creation has not finished.
     ("two-nodes", LatePowerLoss, "pve1 systemd: start corosync", Last, Rerun),
     // The rollback must remove the file that `pvecm create` was about to rename.
@@ -82,6 +82,8 @@ const REGRESSIONS: [(&str, Fault, &str, Match, Recovery); 29] = [
     // In the next run, the admission of the third node fails, and must not hide how the second node was admitted.
     ("four-modules", LatePowerLoss, "pve2 mkdir /var/lib/pve-cluster/backup", First, Advice),
     ("four-modules-once", LatePowerLoss, "pve2 mkdir /var/lib/pve-cluster/backup", First, Advice),
+    // pmxcfs is down until the creation is rolled back, which must not fail the first node's preflight.
+    ("four-modules", FullDisk, "pve1 systemd: start pmxcfs", First, Rerun),
     // The hold on the guests is incomplete, and `start` must still release the scheduler.
     ("restore", Kill, "pve2 hold: create /etc/systemd/system/pve-guests.service.d/", First, Rerun),
     // The jobs have been enabled, but their held copy still exists.

@@ -94,6 +94,10 @@ pub(super) fn root_keys_stay_valid(context: &Context<'_>) -> anyhow::Result<Find
 }
 
 fn check_member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
+    // Another check reports the missing mount, unless the next step recovers the operation that has caused it.
+    if !context.facts.pmxcfs.mounted {
+        return Finding::skipped("/etc/pve is not mounted");
+    }
     let shadows = authorized_keys::shadowing_lines(context.node)?;
     let lines: Vec<String> = shadows.iter().map(|shadow| shadow.line.to_string()).collect();
     if lines.is_empty() {
