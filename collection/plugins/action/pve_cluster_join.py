@@ -5,11 +5,14 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import enclosing_blocks
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 from ansible_collections.sddc.pve.plugins.plugin_utils._screen import deduplicate_diffs
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 DEFERRED_MESSAGE = "the join failed and will be rolled back: the reason is reported after the rollback"
 
@@ -19,8 +22,6 @@ class ActionModule(BinaryAction):
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module, deferring the reason for a failure to the task that reports the rollback."""
-        if self._task.args.get("join_tokens") and self._may_be_repeated():
-            self._task.args.setdefault("keep_token", True)
         if planned := task_vars.get("__pve_join_args"):
             # These come from a member, which must not set internal arguments or replace those of the task.
             for name, value in self._templar.template(planned).items():
@@ -33,7 +34,9 @@ class ActionModule(BinaryAction):
             return {"cause": result.get("msg"), **result, "msg": DEFERRED_MESSAGE}
         return deduplicate_diffs(result, self._task, task_vars["inventory_hostname"])
 
-    def _may_be_repeated(self) -> bool:
-        """Return whether the play may try the join again with the same token."""
+    def add_arguments(self, arguments: dict[str, Any], task_vars: Mapping[str, Any]) -> None:
+        """Keep the token of a failed join if the play may try the join again."""
+        super().add_arguments(arguments, task_vars)
         has_rescue = any(getattr(block, "rescue", None) for block in enclosing_blocks(self._task))
-        return bool(self._task.until or self._task.retries or has_rescue)
+        if arguments.get("join_tokens") and (self._task.until or self._task.retries or has_rescue):
+            arguments.setdefault("keep_token", True)
