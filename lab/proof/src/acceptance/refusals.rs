@@ -109,14 +109,14 @@ fn api_joins(ctx: &ScenarioContext<'_>, setup: Setup) -> Result<()> {
         (member.address(LINKS[0]), second_member.address(LINKS[0]), joiner.address(LINKS[0]));
     let foreign_links = json!([{ "number": 0, "address": unused_address }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
     let taken_links = json!([{ "number": 0, "address": second_member.address(LINKS[0]) }, { "number": 1, "address": joiner.address(LINKS[1]) }]);
-    let single_link = json!([{ "number": 0, "address": joiner.address(LINKS[0]) }]);
+    let crossed_links = json!([{ "number": 0, "address": joiner.address(LINKS[1]) }, { "number": 1, "address": joiner_address }]);
     let cases = [
         ("wrong-password", json!({ "password": "Wrong-Pass-77" }), vec!["password", &member_address]),
         ("wrong-fingerprint", json!({ "fingerprint": wrong_pin }), vec!["certificate", &member_address]),
         ("taken-nodeid", json!({ "nodeid": 2 }), vec!["node ID 2", "pve2"]),
         ("link-not-local", json!({ "links": foreign_links }), vec![&unused_address, "pve3"]),
         ("address-clash", json!({ "links": taken_links }), vec![&second_member_address]),
-        ("links-differ", json!({ "links": single_link }), vec!["pve3", "links [0]", "[0, 1]"]),
+        ("links-crossed", json!({ "links": crossed_links }), vec!["breaks both links"]),
         ("other-cluster-name", json!({ "cluster_name": "elsewhere" }), vec!["elsewhere", CLUSTER]),
     ];
     for (name, overrides, fragments) in cases {
