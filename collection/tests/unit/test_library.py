@@ -147,7 +147,7 @@ def test_copies_of_an_earlier_release_are_converted_and_other_files_are_kept(pro
 
 def test_damaged_library_is_reported_by_the_module_and_repaired_by_a_rerun(project):
     project.write(FOUR)
-    followed, as_text, _, intact = (project.library / name for name in FOUR)
+    followed, as_text, _unused, intact = (project.library / name for name in FOUR)
     # `cp -L` replaces a link by its target, and git without core.symlinks by the path of its target.
     for link, content in [(followed, followed.read_bytes()), (as_text, bytes(as_text.readlink()))]:
         link.unlink()

@@ -497,14 +497,14 @@ def test_become_leaves_remote_tmp_usable_for_the_login_user(public, remote_tmp, 
 @needs_root
 def test_root_creates_a_remote_tmp_that_the_login_user_cannot(public):
     remote_tmp = home_of(0, public) / "tmp"
-    _, action = with_become(public, remote_tmp)
+    _unused, action = with_become(public, remote_tmp)
     assert action.run(task_vars={})["by"].startswith(f"{remote_tmp}/")
 
 
 @needs_root
 def test_root_creates_nothing_in_the_home_directory_of_a_third_user(public):
     home = home_of(OTHER, public)
-    _, action = with_become(public, "~/tmp", home=home)
+    _unused, action = with_become(public, "~/tmp", home=home)
     assert Path(action.run(task_vars={})["by"]).parents[1] == public
     assert not list(home.iterdir())
 
@@ -512,7 +512,7 @@ def test_root_creates_nothing_in_the_home_directory_of_a_third_user(public):
 @needs_root
 def test_remote_tmp_that_an_earlier_release_created_as_root_is_reported(public, warnings):
     (public / "tmp").mkdir(mode=0o700)
-    _, action = with_become(public, public / "tmp")
+    _unused, action = with_become(public, public / "tmp")
     assert action.run(task_vars={"inventory_hostname": "pve1"})["arguments"]
     [warning] = warnings
     assert f"on pve1, the login user cannot write to {public}/tmp" in warning
@@ -526,7 +526,7 @@ def test_remote_tmp_that_an_earlier_release_created_as_root_is_reported(public, 
 def test_unprivileged_user_caches_in_remote_tmp_only_if_it_may_write_there(public, remote_tmp, mode, parent):
     (public / "tmp").mkdir()
     (public / "tmp").chmod(mode)
-    _, action = with_become(public, remote_tmp.format(public), OTHER)
+    _unused, action = with_become(public, remote_tmp.format(public), OTHER)
     assert Path(action.run(task_vars={})["by"]).parents[1] == public / parent
 
 
