@@ -1,10 +1,10 @@
 //! `zpool`: the health of this node's ZFS pools, and the pools that it could import. The text output is parsed, because
 //! the ZFS of Proxmox VE 8 cannot print JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use host::{Cmd, Node};
 
 /// The kernel's directory with the state of each imported pool. Reading it takes no lock, whereas `zfs` and `zpool` can
@@ -151,6 +151,39 @@ pub fn ensure_none_suspended(node: &Node) -> anyhow::Result<()> {
     anyhow::bail!("ZFS pool {name} is suspended: reconnect its disks and run \"zpool clear {name}\"")
 }
 
+/// Returns the pool of a dataset or a snapshot.
+pub fn pool_of(dataset: &str) -> &str {
+    dataset.split(['/', '@']).next().unwrap_or(dataset)
+}
+
+/// Fails if the pool of one of these datasets is suspended. Call this before a command that names only these datasets.
+/// Such a command does not wait for another pool, unless somebody is trying to export or reconfigure that pool, which
+/// holds the lock on the list of pools (OpenZFS `spa.c`, `spa_namespace_lock`).
+pub fn ensure_not_suspended<'d>(
+    node: &Node,
+    datasets: impl IntoIterator<Item = &'d str>,
+) -> anyhow::Result<()> {
+    let suspended = suspended(node)?;
+    match datasets.into_iter().map(pool_of).find(|pool| suspended.iter().any(|name| name == pool)) {
+        Some(name) => {
+            bail!("ZFS pool {name} is suspended: reconnect its disks and run \"zpool clear {name}\"")
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the start of a shell command that does the job of [`ensure_not_suspended`] on another member. It fails, and
+/// prints the path of the pool's state, instead of running the words that follow.
+pub fn unless_suspended<'d>(datasets: impl IntoIterator<Item = &'d str>) -> Vec<String> {
+    let pools: BTreeSet<&str> = datasets.into_iter().map(pool_of).collect();
+    let files = pools.into_iter().map(|pool| format!("'{KERNEL_STATES}/{}/state'", pool.replace('\'', "")));
+    let mut words = ["!", "grep", "-Hs", SUSPENDED, "/dev/null"].map(str::to_owned).to_vec();
+    words.extend(files);
+    // The exit code of the first grep does not show a match if another pool is not imported.
+    words.extend(["|", "grep", ".", "&&"].map(str::to_owned));
+    words
+}
+
 /// Returns the health of the imported pools. No program runs on a node without pools. The same is true while a pool is
 /// suspended, and only the states are known then.
 pub fn health(node: &Node) -> anyhow::Result<Vec<Pool>> {
@@ -268,6 +301,21 @@ mod tests {
         assert_eq!(health(&fake.node()).unwrap()[0].risk().unwrap(), "ZFS pool tank is SUSPENDED");
         assert!(ensure_none_suspended(&fake.node()).is_err());
         assert_eq!(fake.calls(), [""; 0]);
+    }
+
+    #[test]
+    fn only_the_pools_of_the_named_datasets_must_not_be_suspended() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake::zfs::replay(&fake, "suspended");
+        for (datasets, is_allowed) in
+            [(&["rpool/data"][..], true), (&[], true), (&["absent", "tank/a"], false)]
+        {
+            assert_eq!(ensure_not_suspended(&fake.node(), datasets.iter().copied()).is_ok(), is_allowed);
+            let guard = unless_suspended(datasets.iter().copied()).join(" ");
+            let guard = guard.replace(KERNEL_STATES, fake.path(KERNEL_STATES).to_str().unwrap());
+            let output = std::process::Command::new("sh").args(["-c", &format!("{guard} true")]).output();
+            assert_eq!(output.unwrap().status.success(), is_allowed, "{guard}");
+        }
     }
 
     #[test]
