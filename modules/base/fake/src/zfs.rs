@@ -39,11 +39,31 @@ pub fn output(name: &str, text: &str) -> String {
 
 /// Makes each member list the datasets of a recorded state. The first is the node itself.
 pub fn replay_datasets(fake: &Fake, members: &[(&'static str, &str)]) {
+    answer_properties(fake, &[]);
     let listings =
         Vec::from_iter(members.iter().map(|(member, name)| (format!("={member} "), datasets(name))));
     fake.on(move |_, cmd| {
         let line = Some(cmd.line()).filter(|line| line.contains("volume,snapshot"))?;
         let (_, text) = listings.iter().find(|(alias, _)| cmd.program == "zfs" || line.contains(alias))?;
         Some(Ok(crate::success(text.clone())))
+    });
+}
+
+/// Answers `zfs get` on every member. A dataset is neither a clone nor encrypted, unless `exceptions` has a row with the
+/// member, the dataset, a property and its value.
+pub fn answer_properties(fake: &Fake, exceptions: &[[&'static str; 4]]) {
+    let exceptions = exceptions.to_vec();
+    fake.on(move |machine, cmd| {
+        let start = cmd.args.iter().position(|arg| arg == "origin,encryption,keystatus")?;
+        let member = cmd.args.iter().find_map(|arg| arg.strip_prefix("HostKeyAlias="));
+        let member = member.unwrap_or(&machine.hostname);
+        let mut text = String::new();
+        for name in &cmd.args[start + 1..] {
+            for (property, default) in [("origin", "-"), ("encryption", "off"), ("keystatus", "available")] {
+                let row = exceptions.iter().find(|row| row[..3] == [member, name, property]);
+                text.push_str(&format!("{name}\t{property}\t{}\n", row.map_or(default, |row| row[3])));
+            }
+        }
+        Some(Ok(crate::success(text)))
     });
 }

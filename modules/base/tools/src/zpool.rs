@@ -11,9 +11,6 @@ use host::{Cmd, Node};
 /// block on a suspended pool, and cannot be killed then.
 const KERNEL_STATES: &str = "/proc/spl/kstat/zfs";
 const SUSPENDED: &str = "SUSPENDED";
-/// The start of a shell command that does the job of [`ensure_none_suspended`] on another member.
-pub(crate) const UNLESS_SUSPENDED: [&str; 6] =
-    ["!", "grep", "-Hs", SUSPENDED, "/proc/spl/kstat/zfs/*/state", "&&"];
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout for reading the labels of all disks, and for an import, which replays the pool's log.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(300);
