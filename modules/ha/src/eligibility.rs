@@ -161,21 +161,21 @@ impl NodeCapabilities {
         if self.missing_storage(&volume.storage, node).is_some() {
             return Some(format!("{name} (the storage is not active on that node)"));
         }
-        match (is_shared || volume.is_regenerated, volume.is_replicated && self.has_replica(guest, node)) {
-            (true, _) => None,
-            (false, true) => {
-                self.replication_problem(guest, node).map(|problem| format!("{name} ({problem})"))
-            }
-            (false, false) => {
-                let is_zfs = self.storages.get(&volume.storage).and_then(Storage::zfs_pool).is_some();
-                let lacks_job = is_zfs && volume.is_replicated;
-                Some(if lacks_job {
-                    format!("{name} (no enabled replication job to that node)")
-                } else {
-                    name
-                })
-            }
+        if is_shared || volume.is_regenerated {
+            return None;
         }
+        // A job copies only the ZFS volumes that its guest owns (PVE/QemuConfig.pm, `get_replicatable_volumes`).
+        let is_zfs = self.storages.get(&volume.storage).and_then(Storage::zfs_pool).is_some();
+        if !is_zfs || !volume.is_replicated {
+            return Some(name);
+        }
+        if let Some(owner) = volume.owner.filter(|owner| *owner != guest.vmid) {
+            return Some(format!("{name} (a disk of guest {owner})"));
+        }
+        if !self.has_replica(guest, node) {
+            return Some(format!("{name} (no enabled replication job to that node)"));
+        }
+        self.replication_problem(guest, node).map(|problem| format!("{name} ({problem})"))
     }
 
     fn has_snippet(&self, volume: &str, node: &str) -> bool {
@@ -269,6 +269,11 @@ mod tests {
     fn replication_does_not_cover_images_or_excluded_disks() {
         let config = "scsi0: tank:a\nscsi1: tank:b,replicate=0\nide2: local:iso/a.iso,media=cdrom\n";
         assert_eq!(missing(&capabilities(), 100, config), ["scsi1 on tank", "ide2 on local"]);
+        let config = "scsi0: local:100/a.raw\nscsi1: tank:vm-900-disk-0\n";
+        assert_eq!(
+            missing(&capabilities(), 100, config),
+            ["scsi0 on local", "scsi1 on tank (a disk of guest 900)"]
+        );
     }
 
     #[test]

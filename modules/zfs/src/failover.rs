@@ -1,40 +1,87 @@
-//! Starts the replicated guests of a lost node on the node with their newest replica, as in pvesr(1), "Error Handling". HA
+//! Finds the replicated guests of a lost node, and moves them to a node with a replica, as in pvesr(1), "Error Handling". HA
 //! does this itself for its own guests.
 
-use std::time::Duration;
+pub(crate) mod choice;
+mod runs;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
-use formats::dates::format_utc;
-use host::Node;
+use formats::replication::{JOBS, Job};
+use ha::eligibility::{HostedGuest, NodeCapabilities};
+use host::{Deadline, Node, Progress};
 use membership::conf_guard;
 use membership::leave::removal::responding_addresses;
 use observe::membership_state::MembershipState;
 use servicing::maintenance::StoppedGuest;
 use servicing::outage::replicas::{self, Comparison, Verdict};
-use tools::guests::Kind;
+use tools::guests::{self, Kind};
+use tools::lrm::ManagerStatus;
 use tools::{member_ssh, quorumtool};
 
-const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
+use choice::{Evidence, Options};
 
-/// A replicated guest of the lost node that HA does not manage.
+const TOOL_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A replicated guest of the lost node that HA does not recover.
 pub(crate) struct Stranded {
     pub(crate) guest: StoppedGuest,
-    comparison: Comparison,
+    pub(crate) lost: String,
+    pub(crate) options: Options,
+    /// Whether the guest's node has its disks, and no other node has newer ones.
+    pub(crate) is_intact: bool,
 }
 
-/// Returns the node's replicated guests that HA does not manage. If the node is online, its own disks are compared too.
+/// Returns the node's replicated guests that HA does not recover. If the node is online, its own disks are compared too.
 pub(crate) fn stranded_guests(node: &Node, lost: &str, is_online: bool) -> anyhow::Result<Vec<Stranded>> {
-    let (resources, jobs) = (ha::Config::read(node)?.resources, observe::replicas::jobs(node)?);
-    let is_managed = |vmid: u32| {
-        resources.iter().any(|resource| resource.id == vmid.to_string() && resource.state() != "ignored")
-    };
-    let mut guests = guests_on(node, lost)?;
-    guests.retain(|guest| !is_managed(guest.vmid) && jobs.iter().any(|job| job.vmid == guest.vmid));
+    let mut capabilities = NodeCapabilities::read(node, BTreeMap::new())?;
+    let mut guests = Vec::new();
+    for guest in guests_on(node, lost)? {
+        let has_job = capabilities.jobs.iter().any(|job| job.vmid == guest.vmid);
+        if has_job && ha_role(node, &guest)? != HaRole::Managed {
+            guests.push(guest);
+        }
+    }
     let mut comparisons = replicas::compare(node, lost, !is_online, &guests)?;
-    Ok(guests
-        .into_iter()
-        .filter_map(|guest| Some(Stranded { comparison: comparisons.remove(&guest.vmid)?, guest }))
-        .collect())
+    let mut stranded = Vec::new();
+    for guest in guests {
+        let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };
+        let config = guests::config(node, lost, guest.kind, guest.vmid)?;
+        let hosted = HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &config, current_node: lost };
+        // The replica of a disabled job counts too, because the copies themselves are compared.
+        capabilities.jobs =
+            comparison.jobs.iter().map(|(job, _)| Job { is_enabled: true, ..job.clone() }).collect();
+        let config_path = config_path(&guest, lost);
+        let evidence = Evidence {
+            guest: hosted,
+            comparison: &comparison,
+            capabilities: &capabilities,
+            is_node_online: is_online,
+            config_changed_at: changed_at(node, &config_path)?,
+            jobs_changed_at: changed_at(node, JOBS)?,
+            config_path: &config_path,
+            now: node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
+        };
+        stranded.push(Stranded {
+            options: evidence.options(),
+            is_intact: is_online && is_intact(&comparison),
+            lost: lost.to_owned(),
+            guest,
+        });
+    }
+    Ok(stranded)
+}
+
+fn is_intact(comparison: &Comparison) -> bool {
+    let Comparison { verdict, jobs, replicas, .. } = comparison;
+    *verdict == Verdict::NoneNewer && !replicas.is_empty() && jobs.iter().all(|(_, reason)| reason.is_none())
+}
+
+fn changed_at(node: &Node, path: &str) -> anyhow::Result<u64> {
+    let metadata = node.files().metadata(path).with_context(|| format!("cannot read {path}"))?;
+    Ok(metadata.modified.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs())
 }
 
 pub(crate) fn guests_on(node: &Node, name: &str) -> anyhow::Result<Vec<StoppedGuest>> {
@@ -45,55 +92,40 @@ pub(crate) fn guests_on(node: &Node, name: &str) -> anyhow::Result<Vec<StoppedGu
         .collect())
 }
 
-impl Stranded {
-    /// Returns the node with the newest replica and the replica's time, or the reason why no replica should be started.
-    pub(crate) fn newest_replica(&self) -> Result<(&str, u64), String> {
-        let Comparison { verdict, jobs, replicas, incomplete, unreplicated_disks, .. } = &self.comparison;
-        let unknown = |reason: &String| format!("it is unknown which copy is the newest, because {reason}");
-        let target = match (verdict, jobs.iter().find_map(|(_, reason)| reason.as_ref())) {
-            (Verdict::Ambiguous(reason), _) | (_, Some(reason)) => return Err(unknown(reason)),
-            (Verdict::NewestOn(target), _) => target,
-            (Verdict::NoneNewer, _) if replicas.is_empty() => return Err("no node has a replica".to_owned()),
-            (Verdict::NoneNewer, _) => {
-                return Err("no replica is newer than the disks on its own node".to_owned());
-            }
-        };
-        match (incomplete.get(target), replicas.get(target)) {
-            (Some(dataset), _) => Err(format!("the newest replica, on {target}, lacks {dataset}")),
-            _ if !unreplicated_disks.is_empty() => {
-                Err(format!("replication does not cover {}", unreplicated_disks.join(", ")))
-            }
-            (None, Some(time)) => Ok((target, *time)),
-            (None, None) => Err("no node has a replica".to_owned()),
-        }
-    }
+/// What HA does with a guest whose node is lost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HaRole {
+    None,
+    /// HA neither recovers nor starts the guest, and follows its configuration to another node (PVE/HA/Manager.pm,
+    /// `next_state_stopped`).
+    Disabled,
+    Managed,
+}
 
-    /// Returns whether the guest's node has its disks, and no other node has newer ones.
-    pub(crate) fn is_intact(&self) -> bool {
-        let Comparison { verdict, jobs, replicas, .. } = &self.comparison;
-        *verdict == Verdict::NoneNewer
-            && !replicas.is_empty()
-            && jobs.iter().all(|(_, reason)| reason.is_none())
-    }
-
-    /// Names the guest, its newest replica and that replica's age.
-    pub(crate) fn describe(&self, node: &Node) -> String {
-        let name = self.guest.display_name();
-        let replica = |target: &str, time: u64| {
-            format!("{target} from {} ({})", format_utc(time), observe::replicas::age(node, time))
-        };
-        match self.newest_replica() {
-            Ok((target, time)) => format!("{name} has its newest replica on {}", replica(target, time)),
-            Err(reason) => {
-                let replicas = self
-                    .comparison
-                    .replicas
-                    .iter()
-                    .map(|(target, time)| format!("; there is a replica on {}", replica(target, *time)));
-                format!("{name} cannot be started from a replica: {reason}{}", String::from_iter(replicas))
-            }
+pub(crate) fn ha_role(node: &Node, guest: &StoppedGuest) -> anyhow::Result<HaRole> {
+    let sid = guest.kind.sid(guest.vmid);
+    let resources = ha::Config::read(node)?.resources;
+    let resource = resources.iter().find(|resource| resource.id == guest.vmid.to_string());
+    Ok(match resource.map(|resource| resource.state()) {
+        None | Some("ignored") => HaRole::None,
+        // A resource that was disabled after its node had failed may still be recovered.
+        Some("disabled") if matches!(ManagerStatus::read(node)?.state_of(&sid), None | Some("stopped")) => {
+            HaRole::Disabled
         }
-    }
+        Some(_) => HaRole::Managed,
+    })
+}
+
+/// Waits until the HA manager has noticed that a disabled resource has left the lost node.
+pub(crate) fn wait_for_ha(node: &Node, guest: &StoppedGuest, lost: &str) -> anyhow::Result<()> {
+    let sid = guest.kind.sid(guest.vmid);
+    Deadline::after(node, TOOL_TIMEOUT).wait(node, "HA to notice the move", POLL_INTERVAL, || {
+        let manager = ManagerStatus::read(node)?;
+        if manager.has_active_master(node) && manager.placed_on(lost).contains(&sid) {
+            return Ok(Progress::Pending(format!("{sid} is still placed on {lost}")));
+        }
+        Ok(Progress::Done(()))
+    })
 }
 
 /// Fails if an offline node could still be running its guests, or if this node cannot change the cluster.
@@ -124,9 +156,12 @@ pub(crate) fn ensure_powered_off(
 
 /// Moves a guest's configuration to another node. Proxmox VE then reverses its replication job.
 pub(crate) fn move_config(node: &Node, guest: &StoppedGuest, from: &str, to: &str) -> anyhow::Result<()> {
-    let [source, target] = [from, to]
-        .map(|name| format!("/etc/pve/nodes/{name}/{}/{}.conf", guest.kind.directory(), guest.vmid));
+    let [source, target] = [from, to].map(|name| config_path(guest, name));
     node.files().rename(&source, &target).with_context(|| format!("cannot move {source} to {target}"))
+}
+
+fn config_path(guest: &StoppedGuest, owner: &str) -> String {
+    format!("/etc/pve/nodes/{owner}/{}/{}.conf", guest.kind.directory(), guest.vmid)
 }
 
 /// Returns whether a guest is running on the member.

@@ -14,6 +14,8 @@ pub struct GuestConfig {
     pub name: Option<String>,
     /// Whether the guest has the unique ID that Proxmox VE 9.3 stores in `meta`.
     pub has_uid: bool,
+    /// The Unix time at which a virtual machine was created. Proxmox VE records none for a container.
+    pub created_at: Option<u64>,
     /// The UUID in a virtual machine's SMBIOS data.
     pub uuid: Option<String>,
     /// Whether the guest is a template, which cannot start.
@@ -241,7 +243,10 @@ pub fn interpret(part: &Part) -> GuestConfig {
                     .and_then(|number| number.parse().ok())
                     .unwrap_or(DEFAULT_MEMORY);
             }
-            "meta" => config.has_uid = get(value, "uid").is_some(),
+            "meta" => {
+                config.has_uid = get(value, "uid").is_some();
+                config.created_at = get(value, "ctime").and_then(|time| time.parse().ok());
+            }
             "smbios" => config.uuid = get(value, "uuid").map(str::to_owned),
             "net" => {
                 config.bridges.extend(get(value, "bridge").map(str::to_owned));

@@ -39,6 +39,10 @@ pub struct Comparison {
     pub unreplicated_disks: Vec<String>,
     /// Whether the disks on this node were replicated, although the guest has no job.
     pub has_lost_job: bool,
+    /// The guest's datasets on the target of each job, or the reason why they are unknown.
+    pub copies: BTreeMap<String, Result<Datasets, String>>,
+    /// The guest's datasets on its own node. There are none if that node is lost, or has no pool.
+    pub own_copy: Result<Datasets, String>,
 }
 
 /// The disks of one guest on one node, by the name of their dataset.
@@ -103,12 +107,19 @@ impl Subject<'_> {
         let names = self.affected_datasets(listings);
         let own_disks = disks_on(self.own_name, &names, listings);
         let (mut others, mut compared_jobs) = (BTreeMap::new(), Vec::new());
+        let mut copies = BTreeMap::new();
+        let copy_on = |name: &str| {
+            let mut datasets = listings[name].clone()?;
+            datasets.retain(|dataset, _| names.contains(dataset));
+            Ok(datasets)
+        };
         for job in jobs {
             let disks = match job.target == self.own_name {
                 true => Err("the job does not record which node has the other copy".to_owned()),
                 false => disks_on(&job.target, &names, listings),
             };
             compared_jobs.push(((*job).clone(), own_disks.as_ref().and(disks.as_ref()).err().cloned()));
+            copies.insert(job.target.clone(), disks.clone().and_then(|_| copy_on(&job.target)));
             others.extend(disks.ok().map(|disks| (job.target.as_str(), disks)));
         }
         let unknown = compared_jobs.iter().find_map(|(_, reason)| reason.as_deref());
@@ -137,6 +148,8 @@ impl Subject<'_> {
             has_lost_job: jobs.is_empty()
                 && own_disks.is_ok_and(|disks| disks.values().any(|disk| disk.replicated_at().is_some())),
             jobs: compared_jobs,
+            copies,
+            own_copy: copy_on(self.own_name),
         }
     }
 

@@ -139,6 +139,11 @@ pub(super) fn enable_replication(node: &Node, id: &str) -> anyhow::Result<()> {
     edit_section(node, replication::JOBS, "file-replication_cfg", id, |job| job.remove("disable"))
 }
 
+/// Disables a replication job, so that it does not overwrite its target.
+pub fn disable_replication(node: &Node, id: &str) -> anyhow::Result<()> {
+    edit_section(node, replication::JOBS, "file-replication_cfg", id, |job| job.set("disable", "1"))
+}
+
 fn edit_section(
     node: &Node,
     path: &str,

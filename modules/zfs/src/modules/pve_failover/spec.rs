@@ -16,7 +16,8 @@ pub struct Args {
     #[option(max_items = limits::NODES)]
     pub nodes: Vec<String>,
     /// The IDs of the guests to start from their newest replica. Everything that a guest wrote after that replica is lost.
-    /// Without guests, the module only reports.
+    /// An entry such as V(105@node2) chooses the replica on that node, and accepts the shortcomings that the module reports
+    /// for it. Without guests, the module only reports.
     #[option(default = [], max_items = limits::GUESTS)]
     pub guests: Vec<String>,
     /// The playbook's operation. V(remove) has verified that the nodes are powered off, and makes the module delete the
@@ -41,7 +42,8 @@ pub enum During {
 #[derive(Default, Returns)]
 #[result(shared = Timing)]
 pub struct Output {
-    /// One line for each replicated guest of the nodes that HA does not manage, with its newest replica and that replica's age.
+    /// One entry for each replicated guest of the nodes that HA does not recover, with its newest replica and that replica's
+    /// age. If no replica is safe to start, the entry says what is wrong with each, and how to continue.
     #[result(sample = ["VM 101 has its newest replica on node2 from 2026-11-22T15:00:01Z (9 minutes old)"])]
     pub replicas: Vec<String>,
     /// The changes that were made, or would be made in check mode.
@@ -57,7 +59,10 @@ pub static SPEC: Spec = Spec {
     examples: EXAMPLES,
     notes: &[
         "Run the module on one of the remaining members.",
-        "A guest is refused unless ZFS shows that one replica has all its disks, and all the data of the other copies.",
+        "A guest is refused unless one replica has all its disks from a single replication run, and all the data of the \
+         other copies. If you choose another replica by name, the jobs that would overwrite the other copies are disabled.",
+        "A guest that needs a disk, directory or device which the new node lacks is always refused.",
+        "A template, or an HA resource in the state V(disabled), is moved but not started.",
         "An offline node must not respond at its addresses. A node that is only cut off from the network still runs its \
          guests, and the module cannot detect this, so make sure that the node is powered off.",
         "When the node returns, replication overwrites its copy of the guest's disks.",

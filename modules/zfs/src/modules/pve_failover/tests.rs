@@ -9,6 +9,8 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
+mod choices;
+
 const CONFIG: &str = "scsi0: tank:vm-100-disk-0\n";
 const LOST_CONFIG: &str = "/etc/pve/nodes/pve3/qemu-server/100.conf";
 
@@ -31,6 +33,7 @@ fn cluster(on_pve1: &str, on_pve2: &str) -> Fake {
         JOBS,
         "local: 100-0\n\ttarget pve1\n\tsource pve3\n\nlocal: 100-1\n\ttarget pve2\n\tsource pve3\n",
     );
+    set_changed_at(&fake, JOBS, 1_600_000_000);
     fake::zfs::replay_datasets(&fake, &[("pve1", on_pve1), ("pve2", on_pve2), ("pve3", "healthy")]);
     let mut is_running = false;
     fake.on(move |machine, cmd| {
@@ -45,6 +48,10 @@ fn cluster(on_pve1: &str, on_pve2: &str) -> Fake {
     });
     observe::gather::gather(&fake.node(), Duration::from_secs(1));
     fake
+}
+
+fn set_changed_at(fake: &Fake, path: &str, time: u64) {
+    fake.node().files().set_modified(path, std::time::UNIX_EPOCH + Duration::from_secs(time)).unwrap();
 }
 
 fn call(fake: &Fake, mut args: Value, check_mode: bool) -> Map<String, Value> {
@@ -123,11 +130,11 @@ fn a_failover_that_could_lose_data_or_run_a_guest_twice_is_refused() {
         ),
         (
             |fake| fake.write(LOST_CONFIG, format!("{CONFIG}scsi1: tank:vm-100-disk-1,replicate=0\n")),
-            "does not cover scsi1",
+            "pve2 lacks scsi1 on tank",
         ),
         (
             |fake| fake::zfs::replay_datasets(fake, &[("pve1", "written")]),
-            "it is unknown which copy is the newest",
+            "pve1 has a state of tank/vm-100-disk-0 that this replica lacks",
         ),
         (
             |fake| fake::zfs::replay_datasets(fake, &[("pve1", "healthy"), ("pve2", "healthy")]),
