@@ -3,6 +3,11 @@ typed 'zpool status'; says 'state: ONLINE'
 typed 'zpool status -v'; says 'No known data errors'
 typed 'zpool clear POOL' POOL=tank
 typed 'zpool clear {}' {}=tank
+zfs create tank/subvol-900-disk-0
+typed 'zfs rename {} {}' {}=tank/subvol-900-disk-0 {}=tank/old-subvol-900-disk-0; zfs destroy tank/old-subvol-900-disk-0
+echo passphrase >/root/typed.key
+zfs create -u -o encryption=on -o keyformat=passphrase -o keylocation=file:///root/typed.key tank/typed; zfs unload-key tank/typed
+typed 'zfs load-key -a'; [ "$(zfs get -H -o value keystatus tank/typed)" = available ]; zfs destroy tank/typed
 zpool export tank
 typed 'zpool import'; says 'pool: tank'
 typed 'zpool import -f {}' {}=tank; zfs list tank

@@ -99,10 +99,9 @@ pub const CLUSTER_CHECKS: &[Check<MembersCheckFn>] = &[Check::error(
 /// The check of the replication jobs that would be added.
 pub const REPLICATION_CHECK: Check = Check::mandatory(
     "ha-replication",
-    "With O(replicate), the schedule is valid, each new replica fits into 95% of its pool, and no new job would overwrite data \
-     that exists only on its target.",
-    "Free up space, or keep the guest off that node with a strict rule. Rename or delete an old disk on the target once you \
-     know that you do not need it.",
+    "With O(replicate), the schedule is valid, and each new replica fits into 95% of its pool. The first run of a new job \
+     would not fail, destroy anything that only its target has, or store an encrypted disk in plain text.",
+    "Follow the message, or keep the guest off that node with a strict rule. See [A job is refused](zfs.md#a-job-is-refused).",
     (),
 );
 

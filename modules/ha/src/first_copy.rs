@@ -1,8 +1,8 @@
 //! Waits for the first run of replication jobs. Proxmox VE's scheduler runs them, so a copy continues if the controller
 //! goes away.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -14,7 +14,8 @@ use operation::journal::unix_seconds;
 use serde::{Deserialize, Serialize};
 use tools::zfs::{Dataset, Datasets};
 
-use super::replication::{FirstCopy, Listings};
+use super::first_run::Members;
+use super::replication::FirstCopy;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How often the amount of copied data is measured, unless the caller asks for interim results.
@@ -28,19 +29,35 @@ pub struct Measurement {
     time: u64,
 }
 
-/// Retries the jobs that have failed, since the user has probably fixed the cause.
-pub(crate) fn retry_failed(node: &Node, copies: &[FirstCopy]) -> anyhow::Result<()> {
-    for (copy, _) in pending(node, copies)?.iter().filter(|(_, state)| has_failed(state)) {
-        replicas::schedule_now(node, &copy.source, &copy.job)?;
+/// Retries the jobs that have failed, since the user has probably fixed the cause. Returns the IDs of those that must be
+/// retried later, because their guest is busy.
+pub(crate) fn retry_failed(node: &Node, copies: &[FirstCopy]) -> anyhow::Result<BTreeSet<String>> {
+    let mut postponed = copies.iter().map(|copy| copy.job.id.clone()).collect();
+    retry(node, copies, &mut postponed)?;
+    Ok(postponed)
+}
+
+/// Retries those of the jobs in `ids` that are still marked as failed, and keeps only the ones whose guest is busy.
+fn retry(node: &Node, copies: &[FirstCopy], ids: &mut BTreeSet<String>) -> anyhow::Result<()> {
+    if ids.is_empty() {
+        return Ok(());
     }
+    let mut postponed = BTreeSet::new();
+    for (FirstCopy { job, source, .. }, state) in pending(node, copies)? {
+        if ids.contains(&job.id) && has_failed(&state) && !replicas::schedule_now(node, source, job)? {
+            postponed.insert(job.id.clone());
+        }
+    }
+    *ids = postponed;
     Ok(())
 }
 
 /// Waits until all copies have finished, and fails if none makes progress for `stall_timeout`. If they are still running
-/// after `interim`, returns a description of the progress instead.
+/// after `interim`, returns a description of the progress instead. The jobs in `postponed` have yet to be retried.
 pub(crate) fn wait(
     node: &Node,
     copies: &[FirstCopy],
+    postponed: &mut BTreeSet<String>,
     last: &mut Measurement,
     stall_timeout: Duration,
     interim: Option<Duration>,
@@ -48,10 +65,11 @@ pub(crate) fn wait(
     loop {
         let deadline = Deadline::after(node, interim.unwrap_or(MEASUREMENT_INTERVAL));
         let unfinished = deadline.wait(node, "the first replication", POLL_INTERVAL, || {
+            retry(node, copies, postponed)?;
             let unfinished = pending(node, copies)?;
             for (FirstCopy { job, source, .. }, state) in &unfinished {
                 ensure!(
-                    !has_failed(state),
+                    !has_failed(state) || postponed.contains(&job.id),
                     "replication job {0} to {1} failed, so no guest was added to HA: fix the cause that /var/log/pve/replicate/{0} on \
                      {source} shows, and run this again. The job's last error was: {2}",
                     job.id,
@@ -102,8 +120,8 @@ fn pending<'c>(node: &Node, copies: &'c [FirstCopy]) -> anyhow::Result<Vec<(&'c 
 /// Returns the bytes that the running jobs have on their targets, and a description of all unfinished jobs.
 fn measure(node: &Node, unfinished: &[(&FirstCopy, State)]) -> anyhow::Result<(u64, String)> {
     let storages = observe::storage_list(node)?;
-    let (mut listings, mut all_copied, mut texts, mut waiting) =
-        (Listings::new(node, &storages), 0, Vec::new(), Vec::new());
+    let (mut members, mut all_copied, mut texts, mut waiting) =
+        (Members::new(node, &storages), 0, Vec::new(), Vec::new());
     for (FirstCopy { job, source, datasets, .. }, state) in unfinished {
         if state.pid.is_none() {
             waiting.push(job.id.as_str());
@@ -112,7 +130,7 @@ fn measure(node: &Node, unfinished: &[(&FirstCopy, State)]) -> anyhow::Result<(u
         let data = |listing: &Datasets| {
             datasets.iter().filter_map(|name| listing.get(name)).map(Dataset::received).sum::<u64>()
         };
-        let [total, copied] = listings.of([source, &job.target])?.map(data);
+        let [total, copied] = members.datasets([source, &job.target])?.map(data);
         all_copied += copied;
         texts.push(format!(
             "replication job {} has copied {} of {} to {}",

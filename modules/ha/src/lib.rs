@@ -9,6 +9,7 @@ pub mod checks;
 pub mod disarm;
 pub mod eligibility;
 mod first_copy;
+pub mod first_run;
 pub mod modules;
 mod plan;
 mod recoverable;

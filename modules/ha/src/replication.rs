@@ -7,15 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use formats::capacity::NodeCapacity;
 use formats::dates::format_duration;
 use formats::disk::format_size;
-use formats::guest_config::Volume;
-use formats::replication::{Job, States};
-use formats::storages::Storages;
+use formats::guest_config::{ConfigSection, Volume};
+use formats::replication::{Job, State, States};
+use formats::storages::{Storage, Storages};
 use host::{Deadline, Node};
 use observe::replicas::{self, Replica};
 use tools::calendar;
 use tools::pvesh::{self, Change};
-use tools::zfs::{self, Datasets};
+use tools::zfs;
+use tools::zpool::pool_of;
 
+use super::first_run::{Members, Obstacle, Subject, parent_of};
 use super::recoverable::RecoverableResource;
 
 /// A job that has yet to finish its first run on the guest's current node, or its first since it failed.
@@ -36,112 +38,33 @@ pub(crate) struct Plan {
     pub(crate) copies: Vec<FirstCopy>,
     /// The reasons why the new jobs cannot be added.
     pub(crate) problems: Vec<String>,
+    /// The reasons why jobs that have failed would fail again.
+    pub(crate) warnings: Vec<String>,
     /// The other existing jobs, by the node that runs them.
     established: BTreeMap<String, Vec<Replica>>,
 }
 
-/// The datasets of the members, which are listed when they are first needed.
-pub(crate) struct Listings<'a> {
-    node: &'a Node,
-    storages: &'a Storages,
-    by_member: BTreeMap<String, Datasets>,
-}
-
-impl<'a> Listings<'a> {
-    pub(crate) fn new(node: &'a Node, storages: &'a Storages) -> Self {
-        Self { node, storages, by_member: BTreeMap::new() }
-    }
-
-    /// Returns the datasets of two members.
-    pub(crate) fn of(&mut self, members: [&str; 2]) -> anyhow::Result<[&Datasets; 2]> {
-        for member in members {
-            if let Entry::Vacant(entry) = self.by_member.entry(member.to_owned()) {
-                entry.insert(zfs::list(self.node, member, self.storages)?);
-            }
-        }
-        Ok(members.map(|member| &self.by_member[member]))
-    }
-}
-
-/// The bytes that the new jobs need, by node and pool, each with a dataset that shows the pool's free space.
-type Demand = BTreeMap<(String, String), (String, u64)>;
+/// The bytes that the new jobs need, by node and pool, each with the datasets of the storages that they use there.
+type Demand = BTreeMap<(String, String), (BTreeSet<String>, u64)>;
 
 /// Plans a job with this schedule for each guest and target that has none.
 pub(crate) fn plan(node: &Node, guests: &[RecoverableResource<'_>], schedule: &str) -> anyhow::Result<Plan> {
-    let (storages, jobs) = (observe::storage_list(node)?, replicas::jobs(node)?);
-    let (mut plan, mut listings, mut demand) =
-        (Plan::default(), Listings::new(node, &storages), Demand::new());
-    let mut used_ids = BTreeSet::from_iter(jobs.iter().map(|job| job.id.clone()));
-    let mut states: BTreeMap<&str, States> = BTreeMap::new();
+    let storages = observe::storage_list(node)?;
+    let mut planner = Planner {
+        node,
+        storages: &storages,
+        members: Members::new(node, &storages),
+        jobs: replicas::jobs(node)?,
+        advised_jobs: Vec::new(),
+        states: BTreeMap::new(),
+        demand: Demand::new(),
+        plan: Plan::default(),
+    };
     for guest in guests {
-        let (vmid, sid, source) = (guest.vmid, guest.resource.sid(), &guest.current_node);
-        let datasets = zfs::replicated_datasets(&storages, vmid, &guest.config);
-        // A node that lacks one of the storages is reported by the check `ha-guests`.
-        let has_storages =
-            |name: &&String| guest.config.storages.iter().all(|id| storages.is_shared(id, name).is_some());
-        let mut is_first_snapshot = true;
-        for target in guest.targets.iter().filter(|_| !datasets.is_empty()).filter(has_storages) {
-            let copy = |job: Job, description: String, is_new: bool| FirstCopy {
-                job,
-                source: source.clone(),
-                datasets: datasets.clone(),
-                description,
-                is_new,
-            };
-            if let Some(job) = jobs.iter().find(|job| job.vmid == vmid && job.target_from(source) == target) {
-                let job = Job { target: target.clone(), ..job.clone() };
-                if let Entry::Vacant(entry) = states.entry(source) {
-                    entry.insert(replicas::states_on(node, source)?);
-                }
-                let state = states[source.as_str()].for_job(&job);
-                if job.is_enabled && !state.is_successful() {
-                    let description =
-                        format!("wait for replication job {} to copy {sid} to {target}", job.id);
-                    plan.copies.push(copy(job, description, false));
-                } else if job.is_enabled {
-                    let replica = Replica { is_running: state.pid.is_some(), job, state };
-                    plan.established.entry(source.clone()).or_default().push(replica);
-                }
-                continue;
-            }
-            listings.of([source, target])?;
-            listings
-                .by_member
-                .entry(target.clone())
-                .and_modify(|datasets| zfs::forget_housekeeping(node, target, datasets, vmid));
-            let [on_source, on_target] = listings.of([source, target])?;
-            plan.problems.extend(obstacle(guest, &storages, &datasets, target, [on_source, on_target]));
-            let mut bytes = 0;
-            for (name, dataset) in datasets.iter().filter_map(|name| on_source.get_key_value(name)) {
-                if is_first_snapshot {
-                    add_demand(&mut demand, source, name, dataset.snapshot_size());
-                }
-                if !on_target.contains_key(name) {
-                    bytes += dataset.data();
-                    add_demand(&mut demand, target, name, dataset.replica_size());
-                }
-            }
-            is_first_snapshot = false;
-            let id =
-                (0..).map(|number: u64| format!("{vmid}-{number}")).find(|id| used_ids.insert(id.clone()));
-            let id = id.unwrap_or_default();
-            let description =
-                format!("add replication job {id}, which copies {} of {sid} to {target}", format_size(bytes));
-            let (target, schedule) = (target.clone(), schedule.to_owned());
-            let job = Job { id, vmid, target, source: Some(source.clone()), schedule, is_enabled: true };
-            plan.copies.push(copy(job, description, true));
-        }
+        planner.add_guest(guest, schedule)?;
     }
-    plan.problems.extend(demand.iter().filter_map(|((member, pool), (parent, bytes))| {
-        let Some(parent) = listings.by_member[member].get(parent) else {
-            return Some(format!("{member} lacks the dataset {parent}: run sddc.pve.zfs"));
-        };
-        let spare = parent.space.usable() << 20;
-        (*bytes > spare).then(|| {
-            let (needed, spare) = (format_size(*bytes), format_size(spare));
-            format!("replication needs {needed} in pool {pool} on {member}, which can spare only {spare}: free up space")
-        })
-    }));
+    planner.check_space()?;
+    let mut plan = planner.plan;
     if plan.copies.iter().any(|copy| copy.is_new) {
         plan.problems.extend(match calendar::longest_gap(node, schedule) {
             Ok(gap) => gap
@@ -153,53 +76,229 @@ pub(crate) fn plan(node: &Node, guests: &[RecoverableResource<'_>], schedule: &s
     Ok(plan)
 }
 
-fn add_demand(demand: &mut Demand, member: &str, dataset: &str, bytes: u64) {
-    let (pool, parent) = (dataset.split('/').next(), dataset.rsplit_once('/').unwrap_or_default().0);
-    let key = (member.to_owned(), pool.unwrap_or_default().to_owned());
-    demand.entry(key).or_insert_with(|| (parent.to_owned(), 0)).1 += bytes;
+struct Planner<'a> {
+    node: &'a Node,
+    storages: &'a Storages,
+    members: Members<'a>,
+    jobs: Vec<Job>,
+    /// The jobs for templates that the user is told to add.
+    advised_jobs: Vec<Job>,
+    /// The states of the existing jobs, by the node that runs them.
+    states: BTreeMap<String, States>,
+    demand: Demand,
+    plan: Plan,
 }
 
-/// Returns the reason why a new job would fail or destroy data, if there is one.
-fn obstacle(
-    guest: &RecoverableResource<'_>,
-    storages: &Storages,
-    datasets: &BTreeSet<String>,
-    target: &str,
-    [on_source, on_target]: [&Datasets; 2],
-) -> Option<String> {
-    let (sid, source) = (guest.resource.sid(), &guest.current_node);
+impl Planner<'_> {
+    fn add_guest(&mut self, guest: &RecoverableResource<'_>, schedule: &str) -> anyhow::Result<()> {
+        let (storages, source) = (self.storages, &guest.current_node);
+        let disks = zfs::replicated_datasets(storages, guest.vmid, &guest.config);
+        if disks.is_empty() {
+            return Ok(());
+        }
+        // A node that lacks one of the storages is reported by the check `ha-guests`.
+        let has_storages =
+            |name: &&String| guest.config.storages.iter().all(|id| storages.is_shared(id, name).is_some());
+        let mut has_new_job = false;
+        for target in guest.targets.iter().filter(has_storages) {
+            let is_existing = |job: &&Job| job.vmid == guest.vmid && job.target_from(source) == target;
+            if let Some(job) = self.jobs.iter().find(is_existing) {
+                self.add_existing_job(guest, Job { target: target.clone(), ..job.clone() }, &disks)?;
+                continue;
+            }
+            let job = Job {
+                id: self.unused_id(guest.vmid),
+                vmid: guest.vmid,
+                target: target.clone(),
+                source: Some(source.clone()),
+                schedule: schedule.to_owned(),
+                is_enabled: true,
+            };
+            self.add_new_job(guest, job, &disks)?;
+            has_new_job = true;
+        }
+        if has_new_job {
+            self.plan.problems.extend(unsupported_volumes(guest, storages));
+            let [on_source] = self.members.datasets([source])?;
+            for (name, dataset) in disks.iter().filter_map(|name| on_source.get_key_value(name)) {
+                add_demand(&mut self.demand, source, name, dataset.snapshot_size());
+            }
+        }
+        Ok(())
+    }
+
+    fn add_existing_job(
+        &mut self,
+        guest: &RecoverableResource<'_>,
+        job: Job,
+        disks: &BTreeSet<String>,
+    ) -> anyhow::Result<()> {
+        let source = guest.current_node.clone();
+        let state = self.state(&source, &job)?;
+        if !job.is_enabled {
+            return Ok(());
+        }
+        if state.is_successful() {
+            let replica = Replica { is_running: state.pid.is_some(), job, state };
+            self.plan.established.entry(source).or_default().push(replica);
+            return Ok(());
+        }
+        if state.fail_count > 0 && state.pid.is_none() {
+            self.warn_of_failure(guest, &job, disks);
+        }
+        let sid = guest.resource.sid();
+        let description = format!("wait for replication job {} to copy {sid} to {}", job.id, job.target);
+        self.plan.copies.push(FirstCopy { job, source, datasets: disks.clone(), description, is_new: false });
+        Ok(())
+    }
+
+    /// Proxmox VE retries the job whatever is found, and it must not prevent other changes, so this is no refusal.
+    fn warn_of_failure(&mut self, guest: &RecoverableResource<'_>, job: &Job, disks: &BTreeSet<String>) {
+        let subject = Subject { job, is_new: false, config: &guest.config, disks };
+        let reasons = self.members.first_run(subject, &guest.current_node).and_then(|run| {
+            let causes = run.obstacles.iter().filter(|obstacle| obstacle.causes_failure());
+            causes.map(|obstacle| self.describe(obstacle, &guest.current_node, &job.target)).collect()
+        });
+        let reasons: Vec<String> = reasons.unwrap_or_else(|error| vec![format!("{error:#}")]);
+        let warnings =
+            reasons.iter().map(|reason| format!("replication job {} has failed: {reason}", job.id));
+        self.plan.warnings.extend(warnings.chain(unsupported_volumes(guest, self.storages)));
+    }
+
+    fn add_new_job(
+        &mut self,
+        guest: &RecoverableResource<'_>,
+        job: Job,
+        disks: &BTreeSet<String>,
+    ) -> anyhow::Result<()> {
+        let (sid, source, target) = (guest.resource.sid(), &guest.current_node, &job.target);
+        let subject = Subject { job: &job, is_new: true, config: &guest.config, disks };
+        let run = self.members.first_run(subject, source)?;
+        for obstacle in &run.obstacles {
+            let reason = self.describe(obstacle, source, target)?;
+            self.plan.problems.push(format!("{sid} gets no replication job to {target}: {reason}"));
+        }
+        let [on_source] = self.members.datasets([source])?;
+        for (name, transfer) in &run.transfers {
+            let bytes = if transfer.base.is_some() { transfer.bytes } else { on_source[name].replica_size() };
+            add_demand(&mut self.demand, target, name, bytes);
+        }
+        let size = format_size(run.transfers.values().map(|transfer| transfer.bytes).sum());
+        let description = format!("add replication job {}, which copies {size} of {sid} to {target}", job.id);
+        let (source, datasets) = (source.clone(), disks.clone());
+        self.plan.copies.push(FirstCopy { job, source, datasets, description, is_new: true });
+        Ok(())
+    }
+
+    fn describe(&mut self, obstacle: &Obstacle, source: &str, target: &str) -> anyhow::Result<String> {
+        if let Obstacle::MissingOrigin { template, .. } = obstacle
+            && let Some(vmid) = zfs::owner(template).filter(|_| template.contains("/base"))
+        {
+            let remedy = self.replicate_template(vmid, target);
+            return Ok(format!(
+                "it would fail, because the guest is a linked clone and {target} lacks {template}: {remedy}, and run this again                  when \"pvesr status\" on the template's node shows a time under LastSync"
+            ));
+        }
+        let [on_target] = self.members.datasets([target])?;
+        Ok(obstacle.describe(source, target, on_target))
+    }
+
+    /// Tells the user how to get a template onto the target.
+    fn replicate_template(&mut self, vmid: u32, target: &str) -> String {
+        let find = |jobs: &[Job]| jobs.iter().find(|job| job.vmid == vmid && job.target == target).cloned();
+        if let Some(job) = find(&self.jobs) {
+            return format!("let job {} replicate the template", job.id);
+        }
+        let job = find(&self.advised_jobs).unwrap_or_else(|| Job {
+            id: self.unused_id(vmid),
+            vmid,
+            target: target.to_owned(),
+            ..Job::default()
+        });
+        let remedy = format!("run \"pvesr create-local-job {} {target}\"", job.id);
+        self.advised_jobs.push(job);
+        remedy
+    }
+
+    fn unused_id(&self, vmid: u32) -> String {
+        let planned = self.plan.copies.iter().map(|copy| &copy.job);
+        let used: BTreeSet<&String> =
+            self.jobs.iter().chain(&self.advised_jobs).chain(planned).map(|job| &job.id).collect();
+        (0..).map(|number: u64| format!("{vmid}-{number}")).find(|id| !used.contains(id)).unwrap_or_default()
+    }
+
+    fn state(&mut self, source: &str, job: &Job) -> anyhow::Result<State> {
+        Ok(match self.states.entry(source.to_owned()) {
+            Entry::Occupied(entry) => entry.get().for_job(job),
+            Entry::Vacant(entry) => entry.insert(replicas::states_on(self.node, source)?).for_job(job),
+        })
+    }
+
+    fn check_space(&mut self) -> anyhow::Result<()> {
+        for ((member, pool), (parents, bytes)) in &self.demand {
+            let [datasets] = self.members.datasets([member])?;
+            let missing = parents.iter().filter(|parent| !datasets.contains_key(*parent));
+            self.plan.problems.extend(
+                missing.map(|parent| format!("{member} lacks the dataset {parent}: run sddc.pve.zfs")),
+            );
+            let spare =
+                parents.iter().filter_map(|parent| Some(datasets.get(parent)?.space.usable() << 20)).min();
+            if let Some(spare) = spare.filter(|spare| bytes > spare) {
+                let (needed, spare) = (format_size(*bytes), format_size(spare));
+                self.plan.problems.push(format!(
+                    "replication needs {needed} in pool {pool} on {member}, which can spare only {spare}: free up space"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn add_demand(demand: &mut Demand, member: &str, dataset: &str, bytes: u64) {
+    let (parents, total) = demand.entry((member.to_owned(), pool_of(dataset).to_owned())).or_default();
+    parents.insert(parent_of(dataset).to_owned());
+    *total += bytes;
+}
+
+/// Returns the reasons why Proxmox VE refuses any job for the guest (`get_replicatable_volumes` in PVE/QemuConfig.pm and
+/// PVE/LXC/Config.pm).
+fn unsupported_volumes(guest: &RecoverableResource<'_>, storages: &Storages) -> Vec<String> {
+    let config = &guest.config;
     let is_unsupported = |volume: &&Volume| {
+        let is_other_local = |storage: &Storage| !storage.is_shared() && storage.zfs_pool().is_none();
         let storage = storages.get(&volume.storage);
-        let is_other_local =
-            storage.is_some_and(|storage| !storage.is_shared() && storage.zfs_pool().is_none());
-        is_other_local && volume.is_replicated && volume.owner == Some(guest.vmid)
+        volume.is_replicated && volume.owner == Some(guest.vmid) && storage.is_none_or(is_other_local)
     };
-    if let Some(volume) =
-        guest.config.volumes.iter().chain(&guest.config.inactive_volumes).find(is_unsupported)
-    {
-        return Some(format!(
-            "{sid} cannot be replicated, because {} is on {}: move it to ZFS",
-            volume.key, volume.storage
-        ));
-    }
-    if let Some(name) = datasets.iter().find(|name| !on_source.contains_key(*name)) {
-        return Some(format!(
-            "{sid} cannot be replicated, because {name} does not exist on {source}: correct its configuration"
-        ));
-    }
-    let name = datasets.iter().chain(zfs::replicas_of(on_target, guest.vmid)).find(|name| {
-        let Some(copy) = on_target.get(*name) else { return false };
-        on_source.get(*name).is_none_or(|original| copy.has_data_missing_from(original))
-    })?;
-    Some(format!(
-        "{name} on {target} has data that {sid} on {source} lacks, so it cannot become a replica: rename or delete it once \
-         you know which copy you need"
-    ))
+    let volumes = config.volumes.iter().chain(&config.inactive_volumes).filter(is_unsupported);
+    let volumes = volumes
+        .map(|volume| (volume.section, format!("{} is on {}", volume.key, volume.storage), "move it to ZFS"));
+    let paths = config.replicated_paths.iter().map(|(section, key)| {
+        let remedy = "add replicate=0 to it (\"Skip replication\" in the web interface), and restart the guest if that change \
+             is pending";
+        (*section, format!("{key} is a path on its node"), remedy)
+    });
+    let describe = |(section, cause, remedy)| {
+        let text = match section {
+            ConfigSection::Snapshot => format!("{cause} in a snapshot: remove that snapshot"),
+            ConfigSection::Pending => format!("{cause} in a pending change: revert that change"),
+            ConfigSection::Current | ConfigSection::Unused => format!("{cause}: {remedy}"),
+        };
+        format!("{} cannot be replicated, because {text}", guest.resource.sid())
+    };
+    let reasons: BTreeSet<String> = volumes.chain(paths).map(describe).collect();
+    reasons.into_iter().collect()
 }
 
 impl Plan {
     pub(crate) fn new_jobs(&self) -> Vec<Job> {
         self.copies.iter().filter(|copy| copy.is_new).map(|copy| copy.job.clone()).collect()
+    }
+
+    /// Returns the IDs of the new jobs that the cluster has by now.
+    pub(crate) fn added_jobs(&self, node: &Node) -> anyhow::Result<Vec<String>> {
+        let existing = replicas::jobs(node)?;
+        let exists = |new: &Job| existing.iter().any(|job| job.id == new.id && job.target == new.target);
+        Ok(self.new_jobs().into_iter().filter(exists).map(|job| job.id).collect())
     }
 
     /// Replaces what the nodes have reported about the planned jobs, which may be out of date, with their current state.

@@ -47,6 +47,13 @@ pub struct GuestConfig {
     pub inactive_volumes: Vec<Volume>,
     /// The local disks and drives that a virtual machine has in a snapshot or as a pending change, as `key: value`.
     pub inactive_paths: Vec<(ConfigSection, String)>,
+    /// The bind mounts and the node's disks that lack `replicate=0`, by their keys. Proxmox VE does not replicate a guest
+    /// that has one, even if it is marked as shared (`get_replicatable_volumes`).
+    pub replicated_paths: Vec<(ConfigSection, String)>,
+    /// The names of the guest's snapshots.
+    pub snapshots: Vec<String>,
+    /// The snapshot that was taken, or rolled back to, last.
+    pub parent: Option<String>,
     /// The volume IDs of the files from which the cloud-init drive is generated at each start.
     pub snippets: Vec<String>,
     /// The CPU type of a virtual machine, such as `host`. Empty if it is the default type or the CPU is emulated.
@@ -212,9 +219,12 @@ pub fn parse(kind: Kind, text: &str) -> GuestConfig {
     let file = GuestFile::parse(kind, text);
     let mut config = interpret(file.current());
     for part in file.parts() {
-        let section = match part.heading {
+        let section = match &part.heading {
             Heading::Pending => ConfigSection::Pending,
-            Heading::Snapshot(_) => ConfigSection::Snapshot,
+            Heading::Snapshot(name) => {
+                config.snapshots.push(name.clone());
+                ConfigSection::Snapshot
+            }
             Heading::Current | Heading::Special => continue,
         };
         for (key, value) in part.settings().filter(|(key, _)| holds_volume(key)) {
@@ -230,6 +240,7 @@ pub fn interpret(part: &Part) -> GuestConfig {
         memory: DEFAULT_MEMORY,
         cpus: 1,
         lock: part.value("lock").map(str::to_owned),
+        parent: part.value("parent").map(str::to_owned),
         starts_on_boot: part.flag("onboot") == Some(true),
         is_template: part.flag("template") == Some(true),
         ..GuestConfig::default()
@@ -444,7 +455,15 @@ fn is_local(value: &str) -> bool {
     path(value) != "none" && flag(value, "shared") != Some(true)
 }
 
+fn add_replicated_path(config: &mut GuestConfig, section: ConfigSection, key: &str, value: &str) {
+    let is_excluded = get(value, "media") == Some("cdrom") || flag(value, "replicate") == Some(false);
+    if path(value).starts_with('/') && !is_excluded {
+        config.replicated_paths.push((section, key.to_owned()));
+    }
+}
+
 fn add_inactive_disk(config: &mut GuestConfig, section: ConfigSection, key: &str, value: &str) {
+    add_replicated_path(config, section, key, value);
     match parse_volume(key, value) {
         Some(volume) => config.inactive_volumes.push(Volume { section, ..volume }),
         // Proxmox VE does not check these for containers (PVE/LXC/Migrate.pm, `test_mp`).
@@ -456,6 +475,7 @@ fn add_inactive_disk(config: &mut GuestConfig, section: ConfigSection, key: &str
 }
 
 fn add_disk(config: &mut GuestConfig, key: &str, value: &str) {
+    add_replicated_path(config, ConfigSection::Current, key, value);
     match parse_volume(key, value) {
         Some(volume) => {
             let list = if volume.is_image { &mut config.image_storages } else { &mut config.storages };

@@ -92,11 +92,19 @@ pub fn states_on(node: &Node, member: &str) -> anyhow::Result<States> {
     States::parse(&output.stdout).with_context(|| format!("cannot read {STATES} on {member}"))
 }
 
-/// Makes a member run one of its jobs within a minute. A failed job would otherwise wait for up to half an hour.
-pub fn schedule_now(node: &Node, member: &str, job: &Job) -> anyhow::Result<()> {
+/// Makes a member run one of its jobs within a minute. A failed job would otherwise wait for up to half an hour. Returns
+/// `false` if the guest is busy, which it is for the whole run of another of its jobs: the command then gives up on the
+/// guest's lock after ten seconds (PVE/ReplicationState.pm, `schedule_job_now`).
+pub fn schedule_now(node: &Node, member: &str, job: &Job) -> anyhow::Result<bool> {
     let output = member_ssh::run_on(node, member, &["pvesr", "schedule-now", &job.id], SSH_TIMEOUT)?;
-    ensure!(output.is_success(), "cannot schedule replication job {} on {member}: {}", job.id, output.tail());
-    Ok(())
+    let is_busy = output.stderr.contains("can't lock file") && output.stderr.contains("got timeout");
+    ensure!(
+        output.is_success() || is_busy,
+        "cannot schedule replication job {} on {member}: {}",
+        job.id,
+        output.tail()
+    );
+    Ok(output.is_success())
 }
 
 /// Returns the IDs of the jobs that are writing to this node. Their source runs `pvesm import` here, with the name of the

@@ -7,6 +7,7 @@
 mod disks;
 pub mod failback;
 mod hold;
+mod jobs;
 pub mod member;
 mod progress;
 mod record;

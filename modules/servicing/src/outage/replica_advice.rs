@@ -2,6 +2,7 @@
 //! if ZFS shows that it discards no data.
 
 use formats::dates::format_utc;
+use formats::replication::Job;
 use host::Node;
 
 use super::replicas::{Comparison, Verdict};
@@ -9,12 +10,13 @@ use crate::maintenance::StoppedGuest;
 
 const MANUAL: &str = "See \"Replicated guests\" in the collection's docs/restore.md";
 
-/// Returns the warnings about a guest of a restored cluster. `held_jobs` are the jobs that the restore has disabled.
-pub(super) fn after_restore(
+/// Returns the warnings about a guest whose copies were compared. `safe_jobs` are the jobs that may be enabled once the
+/// guest is on the node with the newest copy.
+pub(super) fn after_comparison(
     guest: &StoppedGuest,
     own_name: &str,
     comparison: &Comparison,
-    held_jobs: &[String],
+    safe_jobs: &[String],
 ) -> Vec<String> {
     let name = guest.display_name();
     let held = format!("{name} on {own_name} stays stopped (onboot: 0) and its replication stays disabled");
@@ -36,8 +38,7 @@ pub(super) fn after_restore(
             ))
         })),
         Verdict::NewestOn(target) => {
-            let ids = comparison.jobs.iter().map(|(job, _)| &job.id).filter(|id| held_jobs.contains(id));
-            let enable = String::from_iter(ids.map(|id| format!(", then \"pvesr enable {id}\"")));
+            let enable: String = safe_jobs.iter().map(|id| format!(", then \"pvesr enable {id}\"")).collect();
             vec![format!(
                 "{held}: {target} has a newer copy of its disks. To use that copy, {}{enable}{}",
                 move_to(guest, own_name, target),
@@ -48,6 +49,24 @@ pub(super) fn after_restore(
             vec![format!("{held}, because it is unknown which copy of its disks is the newest: {reason}. {MANUAL}")]
         }
     }
+}
+
+/// Returns the warnings about a job that must not run from `source` for these reasons.
+pub(super) fn for_unsafe_job(
+    guest: &StoppedGuest,
+    job: &Job,
+    source: &str,
+    reasons: &[String],
+) -> Vec<String> {
+    let (id, name) = (&job.id, guest.display_name());
+    let describe = |reason: &String| format!("replication job {id} of {name} stays disabled: {reason}");
+    let mut lines: Vec<String> = reasons.iter().map(describe).collect();
+    if let Some(last) = lines.last_mut() {
+        last.push_str(&format!(
+            ". When that is resolved, and the guest is on {source}, run \"pvesr enable {id}\""
+        ));
+    }
+    lines
 }
 
 /// Returns what to add to the warning about a missing disk, which is nothing unless the guest has a replica.

@@ -9,6 +9,7 @@ use host::Node;
 use tools::guests::{self, Kind};
 
 use super::hold::Hold;
+use super::jobs::Inspector;
 use super::replicas::{self, Verdict};
 use super::restored::{self, HELD_REPLICATION};
 use super::start::AT_BOOT;
@@ -26,8 +27,8 @@ pub struct Selection {
     kept_stopped: Vec<StoppedGuest>,
     /// Guests that may have newer disks on another node, and must therefore not start at the next boot either.
     outdated: Vec<StoppedGuest>,
-    /// Replication jobs of a restored cluster, and whether to enable each.
-    jobs: Vec<(Job, bool)>,
+    /// The replication jobs of the guests that were compared, each with whether it must be enabled or disabled.
+    jobs: Vec<(Job, Option<bool>)>,
 }
 
 impl Selection {
@@ -64,12 +65,14 @@ impl Selection {
         );
         let managed = resources::managed_guests(node)?;
         let is_restored = restored::is_held(node)?;
-        let mut unstartable = match is_restored {
-            true => self.compare_replicas(node, own_name, &local_guests)?,
-            false => BTreeSet::new(),
-        };
-        self.outdated.extend(local_guests.iter().filter(|guest| unstartable.contains(&guest.vmid)).cloned());
         let incomplete = disks::guests_with_missing_disks(node, own_name, &local_guests)?;
+        // In a running cluster, the jobs of a guest with a missing disk fail, and must stay enabled for its failover.
+        let is_complete = |guest: &&StoppedGuest| incomplete.iter().all(|(other, _)| other != *guest);
+        let compared: Vec<StoppedGuest> =
+            local_guests.iter().filter(|guest| is_restored || is_complete(guest)).cloned().collect();
+        self.compare_replicas(node, own_name, &compared, is_restored)?;
+        let mut unstartable: BTreeSet<u32> = self.outdated.iter().map(|guest| guest.vmid).collect();
+        self.kept_stopped.extend(self.outdated.iter().filter(|guest| managed.contains(&guest.vmid)).cloned());
         let uncompared = incomplete.iter().filter(|_| !is_restored).map(|(guest, _)| guest.clone());
         let comparisons = replicas::compare(node, own_name, false, &Vec::from_iter(uncompared))?;
         for (guest, reason) in incomplete {
@@ -101,26 +104,45 @@ impl Selection {
         Ok(())
     }
 
-    /// Compares replicated disks after a restore, and returns the guests that may have newer disks on another node.
+    /// Compares the guests' disks with their replicas, and decides on their jobs. A restore has disabled the jobs, whereas
+    /// on a reinstated node only its scheduler is held.
     fn compare_replicas(
         &mut self,
         node: &Node,
         own_name: &str,
-        local_guests: &[StoppedGuest],
-    ) -> anyhow::Result<BTreeSet<u32>> {
-        let mut comparisons = replicas::compare(node, own_name, false, local_guests)?;
-        let (held_jobs, mut outdated) = (node.pmxcfs().list(HELD_REPLICATION)?, BTreeSet::new());
-        for guest in local_guests {
+        guests: &[StoppedGuest],
+        is_restored: bool,
+    ) -> anyhow::Result<()> {
+        let mut comparisons = replicas::compare(node, own_name, false, guests)?;
+        comparisons.retain(|_, comparison| is_restored || !comparison.has_lost_job);
+        let held_jobs = node.pmxcfs().list(HELD_REPLICATION)?;
+        let is_wanted = |job: &Job| held_jobs.contains(&job.id) || (job.is_enabled && !is_restored);
+        let storages = observe::storage_list(node)?;
+        let mut inspector = Inspector::new(node, own_name, &storages);
+        for guest in guests {
             let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };
-            self.notes.extend(replica_advice::after_restore(guest, own_name, &comparison, &held_jobs));
             let is_current = comparison.verdict == Verdict::NoneNewer;
-            outdated.extend((!is_current).then_some(guest.vmid));
-            for (job, unknown) in comparison.jobs {
-                let should_enable = is_current && unknown.is_none() && held_jobs.contains(&job.id);
-                self.jobs.push((job, should_enable));
+            let source = match &comparison.verdict {
+                Verdict::NoneNewer => Some(own_name),
+                Verdict::NewestOn(name) => Some(name.as_str()),
+                Verdict::Ambiguous(_) => None,
+            };
+            let (mut safe_jobs, mut objections) = (Vec::new(), Vec::new());
+            for (job, unknown) in &comparison.jobs {
+                if let Some(source) = source.filter(|_| is_wanted(job) && unknown.is_none()) {
+                    let reasons = inspector.objections(guest, job, source);
+                    safe_jobs.extend(reasons.is_empty().then(|| job.id.clone()));
+                    objections.extend(replica_advice::for_unsafe_job(guest, job, source, &reasons));
+                }
+                let may_run = is_current && safe_jobs.contains(&job.id);
+                self.jobs
+                    .push((job.clone(), (is_wanted(job) && may_run != job.is_enabled).then_some(may_run)));
             }
+            self.notes.extend(replica_advice::after_comparison(guest, own_name, &comparison, &safe_jobs));
+            self.notes.extend(objections);
+            self.outdated.extend((!is_current).then(|| guest.clone()));
         }
-        Ok(outdated)
+        Ok(())
     }
 
     /// Records the selection, so that the node starts these guests automatically from now on. This is idempotent.
@@ -132,8 +154,8 @@ impl Selection {
         for guest in &self.outdated {
             guests::disable_on_boot(node, guest.kind, guest.vmid)?;
         }
-        for (job, _) in self.jobs.iter().filter(|(_, should_enable)| *should_enable) {
-            restored::enable_replication(node, &job.id)?;
+        for (job, change) in &self.jobs {
+            change.map_or(Ok(()), |is_enabled| restored::set_replication(node, &job.id, is_enabled))?;
         }
         if hold.awaits_user {
             AT_BOOT.schedule_at_boot(node)?;

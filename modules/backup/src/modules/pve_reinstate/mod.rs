@@ -196,11 +196,17 @@ fn replicate(node: &Node, names: &[String], check_mode: bool) -> WorkResult<Outp
     if jobs.is_empty() {
         return Ok(Outcome::unchanged("no replication job needs to be scheduled"));
     }
-    for replica in jobs.iter().filter(|_| !check_mode) {
-        replicas::schedule_now(node, &own_name, &replica.job)?;
+    let (mut scheduled, mut busy) = (Vec::new(), Vec::new());
+    for replica in &jobs {
+        let is_scheduled = check_mode || replicas::schedule_now(node, &own_name, &replica.job)?;
+        if is_scheduled { &mut scheduled } else { &mut busy }.push(replica.job.id.as_str());
     }
-    let ids = Vec::from_iter(jobs.iter().map(|replica| replica.job.id.as_str())).join(", ");
-    Ok(Outcome::changed(format!("replication resumes within a minute for {ids}")))
+    let outcomes =
+        [("within a minute", scheduled), ("at its next regular run, because the guest is busy,", busy)];
+    let lines = outcomes.iter().filter(|(_, ids)| !ids.is_empty());
+    let lines: Vec<String> =
+        lines.map(|(when, ids)| format!("replication resumes {when} for {}", ids.join(", "))).collect();
+    Ok(Outcome::changed(lines.join("; ")))
 }
 
 fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
-use anyhow::{bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 use formats::check::Selection;
 use formats::finding::{Finding, fatal_lines, warning_lines};
 use formats::ha_config::{DesiredResource, render};
@@ -73,6 +73,7 @@ fn check_and_apply(
     }
     steps.warnings.extend(warning_lines(&checks));
     steps.warnings.extend(refusals.iter().cloned());
+    steps.warnings.extend(replication.warnings.iter().filter(|_| args.resume.is_none()).cloned());
     let disabled = plan.after.rules.iter().filter(|rule| !rule.is_enabled());
     for rule in disabled.filter(|rule| desired.rules.iter().any(|named| named.name == rule.id)) {
         steps.warnings.push(format!(
@@ -80,29 +81,17 @@ fn check_and_apply(
             rule.id, rule.kind, rule.id
         ));
     }
-    let ha_changes = Vec::from_iter(plan.steps.iter().map(|step| step.description.clone()));
     let mut resume = args.resume.clone().unwrap_or_else(|| {
         let copies = replication.copies.iter().map(|copy| copy.description.clone());
-        Resume { did: copies.chain(ha_changes.clone()).collect(), ..Resume::default() }
+        Resume { did: copies.chain(ha_changes(&plan)).collect(), ..Resume::default() }
     });
-    let configure_ha = |steps: &mut Steps| {
-        let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
-        audited(node, args, "apply the changes", &ha_changes, steps, || {
-            crate::apply(node, desired, deadline).map(drop)
-        })
-    };
     if !check_mode {
-        // Only a change that gives HA more to recover has to wait for the replicas.
-        if !ha_changes.is_empty() && !plan.extends_ha() {
-            configure_ha(steps)?;
-        }
-        if let Some(progress) = replicate(node, args, &replication, &mut resume.progress, steps)? {
+        let progress = apply(node, args, desired, (&plan, &replication), &mut resume, steps)
+            .map_err(|error| with_done(error, &resume.done))?;
+        if let Some(progress) = progress {
             return Ok(
                 Outcome::changed(progress).returning(Output { resume: Some(resume), ..Output::default() })
             );
-        }
-        if plan.extends_ha() {
-            configure_ha(steps)?;
         }
     }
     let changes = resume.did;
@@ -117,12 +106,56 @@ fn check_and_apply(
     Ok(outcome.returning(Output { did, extends, checks, refusals, data_loss, resume: None }))
 }
 
+fn ha_changes(plan: &Plan) -> Vec<String> {
+    plan.steps.iter().map(|step| step.description.clone()).collect()
+}
+
+/// Makes the planned changes. Returns the progress of the replication if an interim result is due.
+fn apply(
+    node: &Node,
+    args: &Args,
+    desired: &DesiredConfig,
+    (plan, replication): (&Plan, &replication::Plan),
+    resume: &mut Resume,
+    steps: &mut Steps,
+) -> anyhow::Result<Option<String>> {
+    // Only a change that gives HA more to recover has to wait for the replicas.
+    if !plan.steps.is_empty() && !plan.extends_ha() {
+        configure_ha(node, args, desired, plan, resume, steps)?;
+    }
+    let progress = replicate(node, args, replication, resume, steps)?;
+    if progress.is_none() && plan.extends_ha() {
+        configure_ha(node, args, desired, plan, resume, steps)?;
+    }
+    Ok(progress)
+}
+
+fn configure_ha(
+    node: &Node,
+    args: &Args,
+    desired: &DesiredConfig,
+    plan: &Plan,
+    resume: &mut Resume,
+    steps: &mut Steps,
+) -> anyhow::Result<()> {
+    let deadline = Deadline::after(node, Duration::from_secs(args.timeout));
+    let changes = ha_changes(plan);
+    let result = audited(node, args, "apply the changes", &changes, steps, || {
+        crate::apply(node, desired, deadline).map(drop)
+    });
+    let pending = Config::read(node).map(|config| ha_changes(&crate::plan(&config, desired)));
+    if let Ok(pending) = &pending {
+        resume.done.extend(changes.into_iter().filter(|change| !pending.contains(change)));
+    }
+    result.and(pending.map(drop))
+}
+
 /// Adds the missing replication jobs and waits for their first run. Returns the progress if an interim result is due.
 fn replicate(
     node: &Node,
     args: &Args,
     plan: &replication::Plan,
-    progress: &mut first_copy::Measurement,
+    resume: &mut Resume,
     steps: &mut Steps,
 ) -> anyhow::Result<Option<String>> {
     if plan.copies.is_empty() {
@@ -131,14 +164,26 @@ fn replicate(
     let timeout = Duration::from_secs(args.timeout);
     if args.resume.is_none() || plan.copies.iter().any(|copy| copy.is_new) {
         let changes = Vec::from_iter(plan.copies.iter().map(|copy| copy.description.clone()));
-        audited(node, args, "set up replication", &changes, steps, || {
-            plan.add_jobs(node, args.replication_rate, Deadline::after(node, timeout))?;
-            first_copy::retry_failed(node, &plan.copies)
-        })?;
+        let result = audited(node, args, "set up replication", &changes, steps, || {
+            resume.postponed = first_copy::retry_failed(node, &plan.copies)?;
+            plan.add_jobs(node, args.replication_rate, Deadline::after(node, timeout))
+        });
+        let added = plan.added_jobs(node);
+        resume.done.extend(added.iter().flatten().map(|id| format!("add replication job {id}")));
+        result.and(added.map(drop))?;
     }
+    let interim = args.interim.map(Duration::from_secs);
     steps.attempt(node, "wait for the first replication", || {
-        first_copy::wait(node, &plan.copies, progress, timeout, args.interim.map(Duration::from_secs))
+        first_copy::wait(node, &plan.copies, &mut resume.postponed, &mut resume.progress, timeout, interim)
     })
+}
+
+/// Adds the changes that were made before a failure to its message.
+fn with_done(error: anyhow::Error, done: &[String]) -> anyhow::Error {
+    if done.is_empty() {
+        return error;
+    }
+    anyhow!("{error:#}\nthese changes were made and stay in effect: {}", done.join("; "))
 }
 
 /// Makes changes as one step, and records them in the audit log.

@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
+use std::collections::BTreeSet;
+
 use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
 use formats::finding::Finding;
 use formats::ha_config::DesiredRule;
@@ -77,6 +79,10 @@ pub struct Resume {
     pub did: Vec<String>,
     /// The progress so far.
     pub progress: Measurement,
+    /// The changes that have been made, for the message of a failure.
+    pub done: Vec<String>,
+    /// The failed jobs that could not be retried yet.
+    pub postponed: BTreeSet<String>,
 }
 
 /// The module's result.

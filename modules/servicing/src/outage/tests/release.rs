@@ -18,11 +18,19 @@ fn restored(zfs_on_pve2: String) -> Fake {
 fn with_zfs(fake: &Fake, listings: [&str; 3]) {
     let listings = listings.map(|listing| listing.replace('\n', "\t0\t0\t0\n"));
     fake.write("/etc/pve/storage.cfg", "zfspool: first\n\tpool tank\n\nzfspool: second\n\tpool other\n");
+    fake::zfs::answer_properties(fake, &[]);
     fake.on(move |_, cmd| {
         let line = Some(cmd.line()).filter(|line| line.contains("zfs list "))?;
         let index = if cmd.program == "zfs" { 0 } else { 1 + usize::from(line.contains("=pve3")) };
         exited(if listings[index] == "no zfs" { 127 } else { 0 }, &listings[index])
     });
+}
+
+fn put_disk_on_zfs(fake: &Fake) {
+    fake.write(VM_100, "onboot: 1\nscsi0: first:vm-100-disk-0\n");
+    fake.answer("pvesm status", 0, "first zfspool active 9 9 9 1%\n");
+    let content = r#"[{"volid": "first:vm-100-disk-0"}]"#;
+    fake.answer("pvesh get /nodes/pve1/storage/first/content --output-format json", 0, content);
 }
 
 fn restored_with(listings: [&str; 3]) -> Fake {
@@ -104,6 +112,46 @@ fn only_a_copy_that_has_the_data_of_all_others_is_recommended() {
         let commands = ["mv /etc/pve", "pvesr enable"].map(|command| warnings.matches(command).count());
         assert_eq!(commands, if newest.is_some() { [1, 2] } else { [0, 0] }, "{listings:?}: {warnings}");
         assert!(running(&fake).is_empty() && fake.machine().read(REPLICATION) == jobs, "{listings:?}");
+    }
+}
+
+#[test]
+fn a_job_stays_disabled_if_it_would_destroy_a_snapshot_of_its_target() {
+    let disk = |snapshots: &str| format!("tank\t9\t1\ntank/vm-100-disk-0\t0\t2\n{snapshots}");
+    let shared = "tank/vm-100-disk-0@__replicate_100-7_1__\t512\t3\n";
+    let (plain, with_backup) = (disk(shared), disk(&format!("tank/vm-100-disk-0@monthly\t512\t9\n{shared}")));
+    let fake = restored_with([&plain, &with_backup, ""]);
+    put_disk_on_zfs(&fake);
+    let warnings = start(&fake, &[])["warnings"].to_string();
+    for text in
+        ["that only pve2 has (monthly)", "zfs rename tank/vm-100-disk-0 tank/old-", "pvesr enable 100-0"]
+    {
+        assert!(warnings.contains(text), "{warnings}");
+    }
+    assert!(fake.machine().read(REPLICATION) == DISABLED && running(&fake) == [100]);
+
+    // The job is reversed if the guest moves to the newer copy.
+    let fake = restored_with([&with_backup, &plain.replace("\t0", "\t4096"), ""]);
+    put_disk_on_zfs(&fake);
+    let warnings = start(&fake, &[])["warnings"].to_string();
+    assert!(warnings.contains("that only pve1 has (monthly)") && !warnings.contains(", then"), "{warnings}");
+}
+
+#[test]
+fn a_reinstated_node_with_outdated_disks_neither_starts_nor_replicates_them() {
+    let enabled = "local: 100-0\n\ttarget pve2\n\n";
+    let later = format!("{REPLICA_DATASETS}tank/vm-100-disk-0@__replicate_100-0_2__\t512\t4\n");
+    for (replica, is_outdated) in [(REPLICA_DATASETS, false), (&later, true)] {
+        let fake = member();
+        fake.machine().guests.running.clear();
+        Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
+        put_disk_on_zfs(&fake);
+        fake.write(REPLICATION, enabled);
+        with_zfs(&fake, [REPLICA_DATASETS, replica, ""]);
+        let warnings = start(&fake, &[])["warnings"].to_string();
+        assert_eq!(warnings.contains("pvesr enable 100-0"), is_outdated, "{warnings}");
+        assert_eq!(running(&fake).is_empty(), is_outdated, "{warnings}");
+        assert_eq!(fake.machine().read(REPLICATION), if is_outdated { DISABLED } else { enabled });
     }
 }
 

@@ -121,9 +121,21 @@ fn a_job_that_keeps_failing_does_not_prevent_scaling_ha_back() {
 fn jobs_that_would_not_fit_or_would_overwrite_data_are_refused() {
     for (on_pve2, extra_config, expected) in [
         ("full", "", "in pool tank on pve2, which can spare only 0.0 MB"),
-        ("replica-written", "", "tank/vm-100-disk-0 on pve2 has data that vm:100 on pve1 lacks"),
-        ("unreplicated", "", "tank/vm-100-disk-0 on pve2 has data that vm:100 on pve1 lacks"),
+        ("replica-written", "", "overwrite tank/vm-100-disk-0 on pve2, which has data that pve1 lacks"),
+        (
+            "replica-with-snapshot",
+            "",
+            "destroy the snapshots of tank/vm-100-disk-0 that only pve2 has (other-tool)",
+        ),
+        ("unreplicated", "", r#"run "zfs rename tank/vm-100-disk-0 tank/old-vm-100-disk-0" on pve2"#),
         ("healthy", "unused0: thin:vm-100-disk-1\n", "because unused0 is on thin"),
+        ("healthy", "unused0: gone:vm-100-disk-1\n", "because unused0 is on gone"),
+        ("healthy", "scsi1: /dev/mapper/san,shared=1\n", "scsi1 is a path on its node: add replicate=0"),
+        (
+            "healthy",
+            "\n[old]\nscsi1: /dev/sdb\n",
+            "scsi1 is a path on its node in a snapshot: remove that snapshot",
+        ),
     ] {
         let fake = cluster(on_pve2, "healthy");
         fake.machine().put_guest(100, "qemu", "pve1", &format!("scsi0: tank:vm-100-disk-0\n{extra_config}"));
@@ -135,4 +147,82 @@ fn jobs_that_would_not_fit_or_would_overwrite_data_are_refused() {
         );
         assert_unchanged(&fake, &before);
     }
+}
+
+#[test]
+fn an_encrypted_disk_gets_a_job_only_if_its_replica_would_be_encrypted() {
+    let encrypted = |member, dataset| [member, dataset, "encryption", "aes-256-gcm"];
+    let rows =
+        [encrypted("pve1", "tank/vm-100-disk-0"), encrypted("pve2", "tank"), encrypted("pve3", "tank")];
+    for (rows, version, expected) in [
+        (&rows[..], "9.1.3", "a real run would add replication job 100-0"),
+        (&rows[..2], "9.1.3", "in plain text, because tank is not encrypted on pve3"),
+        (&rows[..], "9.1.2", "needs libpve-storage-perl 9.1.3 on both nodes, and pve1 has an older version"),
+    ] {
+        let fake = cluster("healthy", "healthy");
+        fake::zfs::answer_properties(&fake, rows);
+        fake.on(move |_, cmd| {
+            let stdout = format!("libpve-storage-perl\t{version}\n");
+            let output = Output { code: Some(0), stdout, ..Output::default() };
+            cmd.line().ends_with("dpkg-query -W libpve-storage-perl").then_some(Ok(output))
+        });
+        let result = replicate(&fake, json!({}), true);
+        assert!(result["msg"].as_str().unwrap().contains(expected), "{result:?}");
+    }
+}
+
+#[test]
+fn a_linked_clone_is_refused_with_a_job_for_its_template_to_each_target() {
+    let fake = cluster("healthy", "healthy");
+    let origin = ["pve1", "tank/vm-100-disk-0", "origin", "tank/base-900-disk-0@__base__"];
+    fake::zfs::answer_properties(&fake, &[origin]);
+    let message = replicate(&fake, json!({}), true)["msg"].to_string();
+    for command in ["pvesr create-local-job 900-0 pve2", "pvesr create-local-job 900-1 pve3"] {
+        assert!(message.contains(command), "{message}");
+    }
+}
+
+#[test]
+fn a_failure_names_the_changes_that_were_made() {
+    let fake = cluster("healthy", "healthy");
+    fake.on(|_, cmd| {
+        cmd.line().contains("--id 100-1").then(|| Ok(Output { code: Some(255), ..Output::default() }))
+    });
+    let message = replicate(&fake, json!({}), false)["msg"].to_string();
+    assert!(message.ends_with("stay in effect: add replication job 100-0\""), "{message}");
+
+    let fake = cluster("healthy", "healthy");
+    set_state(&fake, r#""pid":9,"last_try":7"#);
+    let interim = replicate(&fake, json!({"interim": 30}), false);
+    set_state(&fake, r#""fail_count":1,"last_try":7"#);
+    let message = replicate(&fake, json!({"resume": interim["resume"]}), false)["msg"].to_string();
+    assert!(message.contains("in effect: add replication job 100-0; add replication job 100-1"), "{message}");
+}
+
+#[test]
+fn a_failed_job_is_retried_once_its_guest_is_no_longer_busy() {
+    let fake = cluster("replica", "replica");
+    fake.write(JOBS, "local: 100-0\n\ttarget pve2\n\nlocal: 100-1\n\ttarget pve3\n");
+    set_state(&fake, r#""fail_count":1,"last_try":7"#);
+    let mut attempts = 0..30;
+    fake.on(move |_, cmd| {
+        let stderr = "can't lock file '/var/lock/pve-manager/pve-migrate-100' - got timeout\n".to_owned();
+        let is_busy = cmd.line().contains("schedule-now") && attempts.next().is_some();
+        is_busy.then(|| Ok(Output { code: Some(255), stderr, ..Output::default() }))
+    });
+    let interim = replicate(&fake, json!({"interim": 30}), false);
+    let result = replicate(&fake, json!({"resume": interim["resume"]}), false);
+    assert!(interim.contains_key("resume") && is_managed(&fake), "{interim:?} {result:?}");
+}
+
+#[test]
+fn the_preview_says_why_a_failed_job_would_fail_again() {
+    let fake = cluster("unreplicated", "replica");
+    fake.write(JOBS, "local: 100-0\n\ttarget pve2\n\nlocal: 100-1\n\ttarget pve3\n");
+    set_state(&fake, r#""fail_count":1,"last_try":7"#);
+    let warnings = replicate(&fake, json!({}), true)["warnings"].to_string();
+    assert!(
+        warnings.contains("100-0 has failed: it would always fail") && !warnings.contains("100-1"),
+        "{warnings}"
+    );
 }
