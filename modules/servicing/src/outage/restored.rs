@@ -134,11 +134,14 @@ pub(super) fn set_state(node: &Node, vmid: u32, state: &str) -> anyhow::Result<(
     edit_section(node, &path, "domain-ha", &vmid.to_string(), |resource| resource.set("state", state))
 }
 
-/// Enables or disables a replication job, as `pvesr` does.
-pub(super) fn set_replication(node: &Node, id: &str, is_enabled: bool) -> anyhow::Result<()> {
-    edit_section(node, replication::JOBS, "file-replication_cfg", id, |job| {
-        if is_enabled { job.remove("disable") } else { job.set("disable", "1") }
-    })
+/// Enables a replication job, as `pvesr enable` does.
+pub(super) fn enable_replication(node: &Node, id: &str) -> anyhow::Result<()> {
+    edit_section(node, replication::JOBS, "file-replication_cfg", id, |job| job.remove("disable"))
+}
+
+/// Disables a replication job, so that it does not overwrite its target.
+pub fn disable_replication(node: &Node, id: &str) -> anyhow::Result<()> {
+    edit_section(node, replication::JOBS, "file-replication_cfg", id, |job| job.set("disable", "1"))
 }
 
 fn edit_section(

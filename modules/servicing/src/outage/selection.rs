@@ -155,7 +155,11 @@ impl Selection {
             guests::disable_on_boot(node, guest.kind, guest.vmid)?;
         }
         for (job, change) in &self.jobs {
-            change.map_or(Ok(()), |is_enabled| restored::set_replication(node, &job.id, is_enabled))?;
+            match change {
+                Some(true) => restored::enable_replication(node, &job.id)?,
+                Some(false) => restored::disable_replication(node, &job.id)?,
+                None => {}
+            }
         }
         if hold.awaits_user {
             AT_BOOT.schedule_at_boot(node)?;
