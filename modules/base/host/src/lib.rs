@@ -252,6 +252,12 @@ pub enum RunError {
         /// The last lines of the program's output.
         tail: String,
     },
+    /// The program printed more than is kept, so its output is incomplete.
+    #[error("{line:?} printed more than {} MiB, so its output cannot be used", process::OUTPUT_LIMIT >> 20)]
+    TooMuchOutput {
+        /// The command line.
+        line: String,
+    },
     /// A system call failed.
     #[error("cannot run {line:?}")]
     Io {

@@ -20,8 +20,8 @@ use super::{Cmd, Output, RunError};
 /// program runs.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Maximum captured size of each output stream. It exceeds the normal output of any tool, and stops a runaway program
-/// from exhausting memory.
-const OUTPUT_LIMIT: u64 = 16 << 20;
+/// from exhausting memory. More output is an error.
+pub(super) const OUTPUT_LIMIT: usize = 16 << 20;
 /// How often the cancellation flag is checked while a program prints nothing.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long to wait for a program to exit after SIGKILL.
@@ -52,10 +52,15 @@ pub(super) fn run(cmd: &Cmd) -> Result<Output, RunError> {
         true => None,
         false => wait_until(|| child.try_wait(), deadline).map_err(io_error)?,
     };
-    let Some(status) = status else {
-        return handle_timeout(cmd, &mut child, out, err).map_err(io_error)?;
+    let is_cut = out.len().max(err.len()) > OUTPUT_LIMIT;
+    let [out, err] = [out, err].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let output = match status {
+        Some(status) => {
+            Output { code: status.code().filter(|_| status.signal().is_none()), stdout: out, stderr: err }
+        }
+        None => handle_timeout(cmd, &mut child, out, err).map_err(io_error)??,
     };
-    Ok(Output { code: status.code().filter(|_| status.signal().is_none()), stdout: out, stderr: err })
+    if is_cut { Err(RunError::TooMuchOutput { line: cmd.line() }) } else { Ok(output) }
 }
 
 /// Builds the command with a clean environment. `LC_ALL=C` ensures that parsers get English output. The working
@@ -134,15 +139,21 @@ fn write_stdin(child: &mut Child, input: Vec<u8>) {
     }
 }
 
+/// Reads a stream to its end. Passes on one byte more than [`OUTPUT_LIMIT`], which shows that the rest was discarded.
 pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receiver<Vec<u8>> {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         let Some(mut stream) = stream else { return };
-        let mut remaining = OUTPUT_LIMIT;
+        let mut remaining = OUTPUT_LIMIT + 1;
         let mut buffer = [0; 8192];
-        while let Ok(count @ 1..) = stream.read(&mut buffer) {
-            let kept_bytes = (count as u64).min(remaining) as usize;
-            remaining -= kept_bytes as u64;
+        loop {
+            let kept_bytes = match stream.read(&mut buffer) {
+                Ok(count @ 1..) => count.min(remaining),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                // A terminal reports its end as an error.
+                Ok(0) | Err(_) => return,
+            };
+            remaining -= kept_bytes;
             if sender.send(buffer[..kept_bytes].to_vec()).is_err() {
                 return;
             }
@@ -151,9 +162,9 @@ pub(super) fn drain(stream: Option<impl Read + Send + 'static>) -> mpsc::Receive
     receiver
 }
 
-/// Collects output until the stream closes or the program times out. Returns the text and whether the program timed
+/// Collects output until the stream closes or the program times out. Returns the bytes and whether the program timed
 /// out.
-fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: &mut Instant) -> (String, bool) {
+fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: &mut Instant) -> (Vec<u8>, bool) {
     let mut bytes = Vec::new();
     loop {
         match stream
@@ -168,7 +179,7 @@ fn receive(stream: &mpsc::Receiver<Vec<u8>>, cmd: &Cmd, deadline: &mut Instant) 
             Err(mpsc::RecvTimeoutError::Timeout) if Instant::now() < *deadline && !cmd.is_cancelled() => {}
             Err(error) => {
                 let timed_out = error == mpsc::RecvTimeoutError::Timeout;
-                return (String::from_utf8_lossy(&bytes).into_owned(), timed_out);
+                return (bytes, timed_out);
             }
         }
     }
@@ -238,6 +249,19 @@ mod tests {
             (output.code, output.stdout.as_str(), output.stderr.as_str()),
             (Some(3), "out\n", "err\n")
         );
+    }
+
+    #[test]
+    fn output_is_complete_or_an_error() {
+        let print = |count: usize, stream: u8| format!("head -c {count} /dev/zero >&{stream}");
+        assert_eq!(run("sh", &["-c", &print(OUTPUT_LIMIT, 1)], 60_000).unwrap().stdout.len(), OUTPUT_LIMIT);
+        for stream in [1, 2] {
+            let result = run("sh", &["-c", &print(OUTPUT_LIMIT + 1, stream)], 60_000);
+            assert!(matches!(result, Err(RunError::TooMuchOutput { .. })), "stream {stream}");
+        }
+        let cmd = Cmd::new("sh", ["-c", &print(OUTPUT_LIMIT + 1, 1)], Duration::from_secs(600));
+        let result = RealHost::default().run_interactive(&cmd, &mut |_, _| crate::PromptAction::Wait);
+        assert!(matches!(result, Err(RunError::TooMuchOutput { .. })));
     }
 
     #[test]

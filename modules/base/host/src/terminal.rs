@@ -16,7 +16,7 @@ use rexpect::process::{PtyProcess, Signal, WaitStatus};
 use secrecy::ExposeSecret;
 use zeroize::Zeroizing;
 
-use super::process::{command, drain, wait_until};
+use super::process::{OUTPUT_LIMIT, command, drain, wait_until};
 use super::{Cmd, Output, PromptAction, PromptResponder, RunError};
 
 /// How long a program must be silent before unrecognised output is treated as a prompt.
@@ -37,9 +37,11 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
     // The program is a session leader, so its process group ID equals the session ID. It is only available once the
     // program has started.
     let mut process_group = None;
+    let mut received_bytes = 0;
     let must_kill = loop {
         match terminal_output.recv_timeout(Duration::from_millis(200)) {
             Ok(bytes) => {
+                received_bytes += bytes.len();
                 let text = String::from_utf8_lossy(&bytes).replace('\r', "");
                 unanswered.push_str(&text);
                 transcript.push_str(&text);
@@ -77,10 +79,10 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
     };
     let code = if let WaitStatus::Exited(_, code) = status { Some(code) } else { None };
     let output = Output { code, stdout: transcript, stderr: String::new() };
-    match started.elapsed() > cmd.timeout {
-        true => Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: output.tail() }),
-        false => Ok(output),
+    if started.elapsed() > cmd.timeout {
+        return Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: output.tail() });
     }
+    if received_bytes > OUTPUT_LIMIT { Err(RunError::TooMuchOutput { line: cmd.line() }) } else { Ok(output) }
 }
 
 /// Spawns the program. If the program cannot be executed, rexpect also returns in the forked child. That child is a
