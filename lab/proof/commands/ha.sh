@@ -10,6 +10,8 @@ ha-manager crm-command arm-ha; await 'ha-manager status | grep -q "fencing armed
 ha-manager rules set resource-affinity apart --disable 1
 typed 'ha-manager rules set {} {} --delete disable' {}=resource-affinity {}=apart; [ "$(grep -c disable /etc/pve/ha/rules.cfg)" = 0 ]
 typed 'ha-manager rules remove NAME' NAME=apart; [ "$(grep -c apart /etc/pve/ha/rules.cfg)" = 0 ]
+typed 'ha-manager migrate {} {}' {}=ct:101 {}=pve3; await 'ha-manager status | grep -qF "ct:101 (pve3, started)"'
+ha-manager migrate ct:101 pve1; await 'ha-manager status | grep -qF "ct:101 (pve1, started)"'
 typed 'ha-manager set SID --state ignored' SID=vm:100
 typed 'ha-manager set SID --state started' SID=vm:100; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 0 ]
 ha-manager set vm:100 --state ignored

@@ -19,7 +19,7 @@ pub(crate) const ZFS_FORECAST: &str = "zfs-forecast";
 /// Returns the refusal for a problem of a ZFS pool on the node.
 pub(crate) fn zfs_refusal(node: &str, problem: &str) -> String {
     format!(
-        "on {node}, {problem}: wait until the pool is healthy, or accept the risk with pve_ignore_checks={ZFS_FORECAST}"
+        "on {node}, {problem}: follow \"A pool is not healthy\" in the collection's docs/zfs.md, or accept the risk with pve_ignore_checks={ZFS_FORECAST}"
     )
 }
 /// ID of the check for a VM that would migrate back to a CPU with fewer features.
@@ -231,12 +231,51 @@ fn ha_targets<'a>(
              permanently: add a replication job to {name}, or exclude that node with a strict rule in pve_ha_rules"
         )
     });
-    reasons.extend(
-        broken_replication.or_else(|| {
-            nodes.iter().find_map(|name| rejection_reason(candidate, request, budget, name, true))
-        }),
-    );
+    let rejection = nodes.iter().find_map(|name| {
+        let reason = rejection_reason(candidate, request, budget, name, true)?;
+        let is_only_reason = reasons.is_empty() && candidate.obstacles().is_empty();
+        let detour =
+            way_around(candidate, rules, request, other_nodes, budget, name).filter(|_| is_only_reason);
+        Some(match detour {
+            Some(detour) => format!("HA may move it to {name}: {detour}. As for {name}: {reason}"),
+            None => reason,
+        })
+    });
+    reasons.extend(broken_replication.or(rejection));
     if reasons.is_empty() { Ok(nodes) } else { Err(reasons) }
+}
+
+/// Tells the user how to send an HA guest to a suitable node instead of the `rejected` one, if there is such a node.
+fn way_around(
+    candidate: &Candidate<'_>,
+    rules: &RuleIndex<'_>,
+    request: &Request,
+    other_nodes: &[&str],
+    budget: &Budget,
+    rejected: &str,
+) -> Option<String> {
+    let (facts, sid) = (candidate.facts, candidate.guest.sid());
+    let is_suitable = |name: &&str| {
+        !ha_candidates(facts, rules, &sid, &[name]).is_empty()
+            && candidate.missing_on(name).is_empty()
+            && candidate.replication_allows(name)
+            && rejection_reason(candidate, request, budget, name, true).is_none()
+            && (request.is_ignored(MEMORY_FORECAST)
+                || budget.memory_shortfall(name, &candidate.guest.config).is_none())
+    };
+    let mut suitable: Vec<&str> = other_nodes.iter().copied().filter(is_suitable).collect();
+    budget.sort(&mut suitable, &candidate.guest.config);
+    // HA moves a guest back from a node with a lower priority.
+    let preferred = rules.candidate_nodes(&sid, &[other_nodes, &[facts.own_name.as_str()]].concat());
+    Some(match suitable.iter().find(|name| preferred.contains(name)) {
+        Some(name) => format!(
+            "to use {name} instead, run \"ha-manager migrate {sid} {name}\", and run this again once the guest is there"
+        ),
+        None => format!(
+            "to use {0} instead, give {0} a higher priority than {rejected} in the guest's HA rule",
+            suitable.first()?
+        ),
+    })
 }
 
 /// Returns the nodes from which HA selects a target while this node is out of service.

@@ -29,6 +29,22 @@ fn a_guest_migrates_to_an_unhealthy_pool_only_if_the_check_is_ignored() {
 }
 
 #[test]
+fn an_ha_guest_is_given_a_way_around_an_unhealthy_pool() {
+    let prefer = |nodes: &str| format!("node-affinity: near\n\tresources vm:1\n\tnodes {nodes}\n");
+    for (rules, degraded, expected) in [
+        (String::new(), &["pve2"][..], r#"to use pve1 instead, run "ha-manager migrate vm:1 pve1""#),
+        (prefer("pve3:2,pve2:1,pve1:1"), &["pve2"], "give pve1 a higher priority than pve2"),
+        (prefer("pve3:2,pve2:1"), &["pve2"], "give pve1 a higher priority than pve2"),
+        (prefer("pve3:3,pve1:2,pve2:1"), &["pve2"], "VM 1 is moved by HA"),
+        (String::new(), &["pve1", "pve2"], "cannot be migrated: on pve1, ZFS pool tank is DEGRADED"),
+    ] {
+        let (ha, rules) = (facts_with(guest(1, ""), true).ha, formats::ha_config::rules(rules.as_bytes()));
+        let plan = describe_plan(&Facts { ha, rules, ..replicated(degraded) }, &Request::default());
+        assert!(plan[0].contains(expected), "{plan:?}");
+    }
+}
+
+#[test]
 fn a_node_with_an_unhealthy_pool_can_be_repaired_but_is_not_updated() {
     let facts = Facts { zfs_problems: vec![DEGRADED.to_owned()], ..replicated(&[]) };
     assert_eq!(plan(&facts, &Request::default()).unwrap().warnings, ["on pve3, ZFS pool tank is DEGRADED"]);
