@@ -14,6 +14,8 @@ typed 'ha-manager migrate {} {}' {}=ct:101 {}=pve3; await 'ha-manager status | g
 ha-manager migrate ct:101 pve1; await 'ha-manager status | grep -qF "ct:101 (pve1, started)"'
 typed 'ha-manager set SID --state ignored' SID=vm:100
 typed 'ha-manager set SID --state started' SID=vm:100; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 0 ]
+typed 'ha-manager set {} --state disabled' {}=vm:100; grep -q 'state disabled' /etc/pve/ha/resources.cfg
+typed 'ha-manager set {} --state started' {}=vm:100; [ "$(grep -c 'state disabled' /etc/pve/ha/resources.cfg)" = 0 ]
 ha-manager set vm:100 --state ignored
 typed 'ha-manager set {} --state ignored' {}=ct:101; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 2 ]
 typed 'ha-manager remove vm:100'; [ "$(grep -c 'vm: 100' /etc/pve/ha/resources.cfg)" = 0 ]

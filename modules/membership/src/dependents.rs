@@ -12,7 +12,7 @@ use host::Node;
 use tools::ceph;
 use tools::tasks::{self, Task};
 
-use crate::leave::removal;
+use crate::leave::presence;
 
 /// The guests, Ceph daemons and storages that are affected when this node leaves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -105,5 +105,5 @@ fn read_guest_config(node: &Node, vmid: u32) -> anyhow::Result<Option<GuestFile>
 /// but still keeps its own guests.
 fn is_up(node: &Node, entry: &ClusterNode) -> bool {
     let addresses: Vec<String> = entry.links.values().cloned().collect();
-    entry.online == Some(true) || !removal::responding_addresses(node, &addresses).is_empty()
+    entry.online == Some(true) || !presence::responding_addresses(node, &addresses).is_empty()
 }

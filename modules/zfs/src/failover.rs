@@ -4,15 +4,18 @@
 pub(crate) mod choice;
 mod runs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail, ensure};
+use formats::corosync_conf::CorosyncConf;
+use formats::guest_config::GuestConfig;
 use formats::replication::{JOBS, Job};
 use ha::eligibility::{HostedGuest, NodeCapabilities};
 use host::{Deadline, Node, Progress};
 use membership::conf_guard;
-use membership::leave::removal::responding_addresses;
+use membership::leave::presence::KnownAddresses;
+use observe::gather::other_member;
 use observe::membership_state::MembershipState;
 use servicing::maintenance::StoppedGuest;
 use servicing::outage::replicas::{self, Comparison, Verdict};
@@ -45,10 +48,16 @@ pub(crate) fn stranded_guests(node: &Node, lost: &str, is_online: bool) -> anyho
         }
     }
     let mut comparisons = replicas::compare(node, lost, !is_online, &guests)?;
+    let configs = guests.iter().map(|guest| guests::config(node, lost, guest.kind, guest.vmid));
+    let configs = configs.collect::<anyhow::Result<Vec<GuestConfig>>>()?;
+    let copies = comparisons.values().flat_map(|comparison| &comparison.copies);
+    let targets: BTreeSet<&String> = copies.filter(|(_, copy)| copy.is_ok()).map(|(name, _)| name).collect();
+    for target in targets {
+        capabilities.capacities.insert(target.clone(), other_member::capacity_for(node, target, &configs)?);
+    }
     let mut stranded = Vec::new();
-    for guest in guests {
+    for (guest, config) in guests.into_iter().zip(configs) {
         let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };
-        let config = guests::config(node, lost, guest.kind, guest.vmid)?;
         let hosted = HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &config, current_node: lost };
         // The replica of a disabled job counts too, because the copies themselves are compared.
         capabilities.jobs =
@@ -128,30 +137,36 @@ pub(crate) fn wait_for_ha(node: &Node, guest: &StoppedGuest, lost: &str) -> anyh
     })
 }
 
-/// Fails if an offline node could still be running its guests, or if this node cannot change the cluster.
-pub(crate) fn ensure_powered_off(
+/// Fails unless the members that are online are a real majority, so that no other part of the cluster can start guests.
+pub(crate) fn ensure_majority(
     node: &Node,
-    lost: &str,
+    conf: &CorosyncConf,
     membership: &MembershipState,
-    may_respond: bool,
 ) -> anyhow::Result<()> {
-    let conf = observe::shared_conf(node)?.unwrap_or_default();
     let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
     ensure!(
-        membership.is_quorate && !conf_guard::is_quorum_forced(&conf, &quorum, &[]),
+        membership.is_quorate && !conf_guard::is_quorum_forced(conf, &quorum, &[]),
         "the members that are online have no majority: run sddc.pve.recover, which shows the next step"
     );
-    if membership.online.contains(lost) || may_respond {
-        return Ok(());
-    }
-    let addresses = Vec::from_iter(conf.node(lost).into_iter().flat_map(|entry| entry.links.into_values()));
-    let responding = responding_addresses(node, &addresses);
+    Ok(())
+}
+
+/// Fails if an offline node could still be running its guests.
+pub(crate) fn ensure_powered_off(
+    node: &Node,
+    conf: &CorosyncConf,
+    lost: &str,
+    inventory_addresses: &[String],
+) -> anyhow::Result<()> {
+    let known = KnownAddresses::collect(node, conf, lost, inventory_addresses)?;
+    let responding = known.responding(node);
     ensure!(
         responding.is_empty(),
-        "a host responds at {}, so {lost} may still be running its guests: power it off",
+        "a host responds at {}, so {lost} may still be running its guests: power it off\n  if that is a different host, \
+         disconnect it meanwhile, or run sddc.pve.remove with pve_ignore_checks=node-answers",
         responding.join(", ")
     );
-    Ok(())
+    known.gap.map_or(Ok(()), |gap| bail!("it is unknown whether {lost} is off, because {gap}"))
 }
 
 /// Moves a guest's configuration to another node. Proxmox VE then reverses its replication job.

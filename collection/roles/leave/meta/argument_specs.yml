@@ -32,7 +32,8 @@ argument_specs:
         default: []
         description: >-
           IDs of replicated guests without HA whose node or disks were lost, as a list or separated by commas. Each is started on the node with
-          its newest replica, and loses what it wrote after that replica.
+          its newest replica, and loses what it wrote after that replica. An entry such as V(105@node2) chooses the replica on that node,
+          and accepts the shortcomings that the playbook reports for it.
       pve_leave_ignore:
         type: list
         elements: str

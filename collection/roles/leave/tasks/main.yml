@@ -53,6 +53,8 @@
     nodes: "{{ __pve_leave_unreachable }}"
     guests: "{{ pve_failover_guests }}"
     during: remove
+    addresses: "{{ __pve_leave_plan.addresses }}"
+    ignore: "{{ __pve_leave_plan.removal_ignores }}"
     audit: "{{ pve_audit }}"
   check_mode: true
   changed_when: ansible_check_mode and __pve_leave_replicas.changed
@@ -73,7 +75,8 @@
     cluster_name: "{{ cluster_name }}"
     state: absent
     nodes: "{{ __pve_leave_plan.turns | map(attribute='node') }}"
-    guests: "{{ [pve_leave_guests] | flatten | join(',') | split(',') | select | list + __pve_leave_failovers }}"
+    guests: "{{ [pve_leave_guests] | flatten | join(',') | split(',') | select | list }}"
+    moving_guests: "{{ __pve_leave_failovers }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
     foreseen: "{{ __pve_leave_plan.foreseen }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"

@@ -32,6 +32,5 @@ __pve_leave_exposed: "{{ __pve_leave_keys.results | selectattr('key_files', 'def
 
 __pve_leave_unreachable: "{{ __pve_leave_plan.turns | rejectattr('host') | map(attribute='name') | list }}"
 # The guests to start from their replicas. The guests of a node that is reachable are migrated by the user instead.
-__pve_leave_failovers: >-
-  {{ [pve_failover_guests] | flatten | join(',') | split(',') | map('trim') | select | list if __pve_leave_unreachable else [] }}
+__pve_leave_failovers: "{{ __pve_leave_replicas.guests | default([]) }}"
 __pve_leave_failover_hint: To start guests from their newest replicas, list their IDs in pve_failover_guests. Newer data is lost.

@@ -128,6 +128,18 @@ fn plan_reports_the_join_and_the_ceph_packages() {
 }
 
 #[test]
+fn plan_refuses_while_a_host_responds_at_an_address_that_the_new_installation_lacks() {
+    let fake = member();
+    fake.machine().online = Some(["pve1", "pve3"].into_iter().map(str::to_owned).collect());
+    fake.machine().start("pve-cluster.service");
+    fake.write("/etc/hosts", "10.88.0.11 pve1\n10.90.0.12 pve2\n");
+    fake.machine().ports.insert("10.90.0.12:22".parse().unwrap(), fake::Port::Open);
+    let nodes = [inventory_entry(&fake), inventory_entry(&fresh_node(2))];
+    let plan = run_step(&fake, json!({"step": "plan", "names": ["pve2"], "nodes": nodes}));
+    assert_msg_contains(&plan, "may still be running, because a host responds at 10.90.0.12 port 22:");
+}
+
+#[test]
 fn node_that_is_about_to_join_runs_neither_ha_guests_nor_jobs() {
     let fake = fresh_node(2);
     run_step(&fake, json!({"step": "hold"}));

@@ -1,6 +1,6 @@
 //! Checks the replication jobs of this node's guests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use formats::check::Check;
 use formats::finding::Finding;
@@ -73,7 +73,9 @@ fn describe_ages(node: &Node, local_jobs: &[Replica]) -> String {
 
 fn evaluate(node: &Node, local_jobs: &[Replica], notes: &Notes) -> anyhow::Result<Finding> {
     let stale = replicas::stale(node, local_jobs)?;
-    let (mut lines, mut is_error) = (Vec::new(), false);
+    let mut lines = Vec::new();
+    let mut failed_targets = BTreeSet::new();
+    let mut all_targets = BTreeSet::new();
     for Replica { job, state, is_running } in local_jobs {
         let retry_note =
             state.was_target_briefly_unreachable().then_some("could not reach that node and will be retried");
@@ -81,16 +83,28 @@ fn evaluate(node: &Node, local_jobs: &[Replica], notes: &Notes) -> anyhow::Resul
         let Some(problem) = problem.map(String::as_str).or(retry_note) else { continue };
         let is_initial_sync =
             state.last_sync == 0 && state.fail_count == 0 && (*is_running || state.last_try == 0);
-        is_error |= stale.contains_key(&job.id) && !is_initial_sync;
+        if stale.contains_key(&job.id) && !is_initial_sync {
+            failed_targets.insert(job.target.clone());
+        }
+        all_targets.insert(job.target.clone());
         lines.push(format!("replication job {} to {} {problem}", job.id, job.target));
+    }
+    if lines.is_empty() {
+        return Finding::passed(describe_ages(node, local_jobs));
     }
     let hint =
         "read the job's log in the guest's Replication panel, fix the cause, and click \"Schedule now\"";
-    match (lines.is_empty(), is_error) {
-        (true, _) => Finding::passed(describe_ages(node, local_jobs)),
-        (false, true) => Finding::failed(lines.join("; "), hint),
-        (false, false) => Finding::warned(lines.join("; "), hint),
+    let (finding, targets) = if failed_targets.is_empty() {
+        (Finding::warned(lines.join("; "), hint)?, all_targets)
+    } else {
+        (Finding::failed(lines.join("; "), hint)?, failed_targets)
+    };
+    let members = tools::pmxcfs::members(node)?.nodelist;
+    if !targets.iter().all(|target| members.get(target).is_some_and(|member| member.online == 0)) {
+        return Ok(finding);
     }
+    let caused_by: Vec<String> = targets.into_iter().collect();
+    Ok(Finding { hint: format!("bring {} online", caused_by.join(", ")), caused_by, ..finding })
 }
 
 #[cfg(test)]
@@ -118,6 +132,21 @@ mod tests {
             fake.write(STATES, format!(r#"{{"100":{{"local/pve2":{{{state}}}}}}}"#));
             let finding = Selection::default().evaluate(&CHECK, run(&fake.node(), "pve1", false).unwrap());
             assert!(finding.is_fatal() == is_fatal && finding.finding.contains(expected_text), "{finding:?}");
+        }
+    }
+
+    #[test]
+    fn jobs_that_fail_only_to_an_offline_node_are_attributed_to_it() {
+        let conf = fake::golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
+        for (last_sync_to_pve2, expected) in [(4_000_000_000_u64, vec!["pve3"]), (7, vec![])] {
+            let fake = Fake::member("pve1", "10.88.0.11", &conf);
+            fake.machine().online = Some(["pve2".to_owned()].into());
+            fake.machine().put_guest(100, "qemu", "pve1", "");
+            fake.write(JOBS, "local: 100-0\n\ttarget pve2\n\nlocal: 100-1\n\ttarget pve3\n");
+            let states = serde_json::json!({"local/pve2": {"last_sync": last_sync_to_pve2}, "local/pve3": {"fail_count": 1}});
+            fake.write(STATES, format!(r#"{{"100":{states}}}"#));
+            observe::gather::gather(&fake.node(), std::time::Duration::from_secs(1));
+            assert_eq!(run(&fake.node(), "pve1", false).unwrap().unwrap().caused_by, expected);
         }
     }
 

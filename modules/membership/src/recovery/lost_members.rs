@@ -14,7 +14,7 @@ use host::{Deadline, Node, Progress};
 use tools::{lrm, services};
 
 use super::{install_conf, is_loaded};
-use crate::leave::removal;
+use crate::leave::presence::KnownAddresses;
 use crate::qdevice;
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -155,23 +155,21 @@ pub fn remove_members(conf: &mut CorosyncConf, lost_names: &[String]) {
 }
 
 impl Plan {
-    /// Returns a message for each supposedly lost member that this node can still reach.
-    pub fn still_reachable(&self, node: &Node, nodes: &[DesiredNode]) -> Vec<String> {
+    /// Returns a message for each supposedly lost member that this node can still reach, or cannot probe.
+    pub fn still_reachable(&self, node: &Node, nodes: &[DesiredNode]) -> anyhow::Result<Vec<String>> {
         let mut messages = Vec::new();
         for member in self.before.nodes().into_iter().filter(|member| self.after.node(&member.name).is_none())
         {
-            let inventory_addresses =
-                nodes.iter().filter(|entry| entry.name == member.name).map(|entry| entry.address.clone());
-            let addresses =
-                std::collections::BTreeSet::from_iter(member.links.into_values().chain(inventory_addresses));
-            let endpoints = removal::responding_addresses(node, &Vec::from_iter(addresses));
-            messages.extend(
-                endpoints
-                    .first()
-                    .map(|endpoint| format!("{} still responds at {endpoint}: power it off", member.name)),
-            );
+            let name = &member.name;
+            let inventory_addresses: Vec<String> =
+                nodes.iter().filter(|entry| entry.name == *name).map(|entry| entry.address.clone()).collect();
+            let known = KnownAddresses::collect(node, &self.before, name, &inventory_addresses)?;
+            messages.extend(match known.responding(node).first() {
+                Some(endpoint) => Some(format!("{name} still responds at {endpoint}: power it off")),
+                None => known.gap.map(|gap| format!("it is unknown whether {name} is off, because {gap}")),
+            });
         }
-        messages
+        Ok(messages)
     }
 
     /// Returns whether this node has changes to apply.

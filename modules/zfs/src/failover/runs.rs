@@ -23,11 +23,12 @@ pub(super) fn last_complete_run<'a>(disks: &[Disk<'a>]) -> Option<Run<'a>> {
 }
 
 impl Run<'_> {
-    /// Returns the disks that have data from after this run.
+    /// Returns the disks that a later run has reached, or that were written to since.
     pub(super) fn changed_disks<'a>(&self, disks: &[Disk<'a>]) -> Vec<Disk<'a>> {
         let has_changed = |disk: &Dataset| {
             let later = self.later_snapshots(disk).unwrap_or_default();
-            disk.written() > 0 || later.iter().any(|snapshot| snapshot.written > 0)
+            disk.written() > 0
+                || later.iter().any(|snapshot| snapshot.written > 0 || snapshot.is_for_replication())
         };
         disks.iter().copied().filter(|(_, disk)| has_changed(disk)).collect()
     }

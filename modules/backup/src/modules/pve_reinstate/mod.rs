@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
+use formats::corosync_conf::CorosyncConf;
 use formats::inventory::DesiredNode;
 use host::{Deadline, Node};
 use membership::credential::authorized_keys;
+use membership::leave::presence::KnownAddresses;
 use membership::revoked_keys;
 use module_support::audit::Entry;
 use module_support::steps::{Steps, WorkResult};
@@ -55,6 +57,23 @@ fn ensure_cluster(node: &Node, expected_name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Fails if a host responds at an address of a node that its new installation does not have.
+fn ensure_previous_installations_off(node: &Node, conf: &CorosyncConf, args: &Args) -> anyhow::Result<()> {
+    for entry in args.nodes.iter().filter(|entry| args.names.contains(&entry.name)) {
+        let Some(facts) = entry.facts().filter(|facts| facts.cluster.is_none()) else { continue };
+        let name = &entry.name;
+        let reused: Vec<String> = facts.addresses.iter().map(|own| own.address.clone()).collect();
+        let responding = KnownAddresses::collect(node, conf, name, &[])?.without(&reused).responding(node);
+        ensure!(
+            responding.is_empty(),
+            "the previous installation of {name} may still be running, because a host responds at {}: power it off\n  \
+             if that is another host, correct /etc/hosts here and run \"systemctl restart pve-cluster\"",
+            responding.join(", ")
+        );
+    }
+    Ok(())
+}
+
 fn plan(node: &Node, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     let facts = gather(node, TOOL_TIMEOUT);
     let request = Request { nodes: &args.nodes, names: &args.names, forks: args.forks };
@@ -64,6 +83,7 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
     let is_in_run =
         |name: &String| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
     let conf = observe::shared_conf(node)?.unwrap_or_default();
+    ensure_previous_installations_off(node, &conf, args)?;
     let members = conf.nodes().into_iter().map(|member| member.name);
     steps.warnings.extend(members.filter(|name| !is_in_run(name)).map(|name| {
         format!("{name} is not part of this run, so its local key files may still contain an old key: run this again \

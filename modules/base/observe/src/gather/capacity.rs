@@ -34,28 +34,34 @@ const INSTRUCTION_SETS: [&str; 19] = [
 
 /// Returns the CPU vendor followed by the supported instruction sets (proc(5), `cpuinfo`).
 pub(super) fn processor(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
-    let text = node.read("/proc/cpuinfo")?.unwrap_or_default();
+    Ok(parse_processor(&node.read("/proc/cpuinfo")?.unwrap_or_default()))
+}
+
+pub(super) fn parse_processor(text: &str) -> Option<Vec<String>> {
     let value = |key: &str| {
         let mut lines = text.lines().filter_map(|line| line.split_once(':'));
         lines.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
     };
-    let (Some(vendor), Some(flags)) = (value("vendor_id"), value("flags")) else { return Ok(None) };
+    let (vendor, flags) = value("vendor_id").zip(value("flags"))?;
     let is_instruction_set = |flag: &&str| INSTRUCTION_SETS.contains(flag) || flag.starts_with("avx512");
-    Ok(Some(
+    Some(
         [vendor]
             .into_iter()
             .chain(flags.split_whitespace().filter(is_instruction_set))
             .map(str::to_owned)
             .collect(),
-    ))
+    )
 }
 
 /// Returns the number of CPUs known to the kernel.
 pub(super) fn cpus(node: &Node) -> anyhow::Result<Option<u32>> {
-    let text = node.read("/proc/cpuinfo")?.unwrap_or_default();
+    Ok(count_cpus(&node.read("/proc/cpuinfo")?.unwrap_or_default()))
+}
+
+pub(super) fn count_cpus(text: &str) -> Option<u32> {
     let count =
         text.lines().filter(|line| line.split(':').next().map(str::trim) == Some("processor")).count();
-    Ok(u32::try_from(count).ok().filter(|count| *count > 0))
+    u32::try_from(count).ok().filter(|count| *count > 0)
 }
 
 /// Returns the ID ranges that /etc/subuid and /etc/subgid delegate to root (subuid(5)).

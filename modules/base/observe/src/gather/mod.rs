@@ -8,6 +8,7 @@ mod address;
 mod capacity;
 mod ha;
 mod leftovers;
+pub mod other_member;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

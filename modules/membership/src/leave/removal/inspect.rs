@@ -1,8 +1,5 @@
 //! Gathers facts about a node that is to be removed, as seen from this member. Read-only.
 
-use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
-
 use anyhow::{Context, ensure};
 use formats::corosync_conf::ConfNode;
 use host::Node;
@@ -12,10 +9,7 @@ use tools::{cfgtool, lrm, quorumtool};
 use super::roles::{self, Roles};
 use super::{Leftovers, Request, TOOL_TIMEOUT, leftovers};
 use crate::conf_guard;
-
-/// The SSH and API ports. A running host immediately either accepts or refuses a connection to them.
-const PROBED_PORTS: [u16; 2] = [22, 8006];
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+use crate::leave::presence::KnownAddresses;
 
 /// Facts about the node to remove, as seen from this member.
 #[derive(Debug, Default)]
@@ -34,6 +28,8 @@ pub struct Facts {
     pub connected_links: Vec<u8>,
     /// The node's addresses at which a host responds, each with the port.
     pub responding_addresses: Vec<String>,
+    /// Why the node could not be probed at all its addresses, with a remedy.
+    pub address_gap: Option<String>,
     /// IDs of the node's guests.
     pub guests: Vec<u32>,
     /// The HA resources that the HA manager has placed on the node.
@@ -59,6 +55,22 @@ pub struct Facts {
     pub other_pending_nodes: Vec<String>,
     /// The node's leftovers. If the node is still in corosync.conf, they are removed together with it.
     pub leftovers: Leftovers,
+}
+
+impl Facts {
+    /// Forgets guests that will have left the node before its removal, with their HA resources and replication jobs.
+    pub fn forget_guests(&mut self, vmids: &[u32]) {
+        for vmid in vmids {
+            self.guests.retain(|guest| guest != vmid);
+            self.ha_resources.retain(|sid| !sid.ends_with(&format!(":{vmid}")));
+            self.replication_jobs.retain(|id| !id.starts_with(&format!("{vmid}-")));
+        }
+    }
+
+    /// Returns whether the HA manager has placed this guest on the node.
+    pub(super) fn is_ha_resource(&self, vmid: u32) -> bool {
+        self.ha_resources.iter().any(|sid| sid.ends_with(&format!(":{vmid}")))
+    }
 }
 
 /// Gathers the facts about the node to remove. Fails unless this node is in the requested cluster.
@@ -121,24 +133,12 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
             facts.roles = roles::find(node, name, membership.nodes.len() - 1)?;
         }
         if !request.is_verified_stopped {
-            facts.responding_addresses = responding_addresses(node, &facts.addresses);
+            let known = KnownAddresses::collect(node, &conf, name, &request.addresses)?;
+            facts.responding_addresses = known.responding(node);
+            facts.address_gap = known.gap;
         }
     }
     facts.conf_entry = conf_entry;
     facts.membership = membership;
     Ok(facts)
-}
-
-/// Returns the addresses at which a host responds, each with the port. A refused connection counts as a response.
-pub fn responding_addresses(node: &Node, addresses: &[String]) -> Vec<String> {
-    let ips = addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
-    let mut responding = Vec::new();
-    for address in ips {
-        let responds = |port: &&u16| match node.connect(SocketAddr::new(address, **port), CONNECT_TIMEOUT) {
-            Ok(_) => true,
-            Err(error) => error.kind() == std::io::ErrorKind::ConnectionRefused,
-        };
-        responding.extend(PROBED_PORTS.iter().find(responds).map(|port| format!("{address} port {port}")));
-    }
-    responding
 }

@@ -25,7 +25,7 @@ use tools::quorumtool;
 use crate::admission::NODELIST_LOCK;
 use crate::leave::delist;
 use crate::reload;
-pub use inspect::{Facts, inspect, responding_addresses};
+pub use inspect::{Facts, inspect};
 pub use keys::NodeKeys;
 pub use leftovers::{Edit, Leftovers};
 pub use refusals::{IGNORABLE, REFUSALS, are_transient, refusals};

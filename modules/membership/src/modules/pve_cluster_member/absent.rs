@@ -62,8 +62,9 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult
 
     let reserve = if check_mode { Duration::ZERO } else { REMOVAL_RESERVE };
     let deadline = Deadline::after(node, session.deadline().remaining(node).saturating_sub(reserve));
+    let moving_guests = if check_mode { args.moving_guests.as_slice() } else { &[] };
     let inspection = session.inspect("check whether the nodes can be removed", |node| {
-        inspect_and_wait(node, args, &own_name, deadline)
+        inspect_and_wait(node, args, &own_name, moving_guests, deadline)
     })?;
     let Inspection { steps, findings: mut refusals, warnings, diffs, mut removed, clean, key_files, .. } =
         inspection;
@@ -132,6 +133,7 @@ fn inspect_and_wait(
     node: &Node,
     args: &Args,
     own_name: &str,
+    moving_guests: &[u32],
     deadline: Deadline,
 ) -> anyhow::Result<Inspection> {
     let mut ceph_daemons = BTreeMap::new();
@@ -139,8 +141,16 @@ fn inspect_and_wait(
         ceph_daemons.insert(requested.name.as_str(), ceph::daemons_on(node, &requested.name)?);
     }
     let started_at = node.monotonic();
-    let inspect =
-        || inspect_all(node, args, own_name, &ceph_daemons, node.monotonic().saturating_sub(started_at));
+    let inspect = || {
+        inspect_all(
+            node,
+            args,
+            own_name,
+            moving_guests,
+            &ceph_daemons,
+            node.monotonic().saturating_sub(started_at),
+        )
+    };
     let mut inspection = inspect()?;
     if inspection.awaited_nodes.is_empty() {
         return Ok(inspection);
@@ -164,6 +174,7 @@ fn inspect_all(
     node: &Node,
     args: &Args,
     own_name: &str,
+    moving_guests: &[u32],
     ceph_daemons: &BTreeMap<&str, Vec<String>>,
     waited: Duration,
 ) -> anyhow::Result<Inspection> {
@@ -172,6 +183,7 @@ fn inspect_all(
     for requested in &args.nodes {
         let request = removal_request(args, own_name, requested);
         let mut facts = removal::inspect(node, &request)?;
+        facts.forget_guests(moving_guests);
         let has_removed_itself = args.only_pending
             && facts.conf_entry.is_none()
             && withdrawal::has_leftovers(node, &requested.name)?;
@@ -201,7 +213,7 @@ fn inspect_all(
         inspection.key_files.extend(facts.leftovers.keys.file_edits.iter().map(|edit| edit.path.clone()));
         inspection.key_files.extend(facts.leftovers.keys.files_with_shared_keys.iter().cloned());
         let findings = removal::refusals(&facts, &request);
-        match removal::are_transient(&facts, &request, &findings, waited) {
+        match removal::are_transient(&facts, &findings, waited) {
             true => inspection.awaited_nodes.push(requested.name.clone()),
             false => has_permanent_finding |= !findings.is_empty(),
         }

@@ -64,6 +64,10 @@ pub struct Args {
     /// not reported. Used only in check mode, with O(state=absent).
     #[option(internal, default = [])]
     pub foreseen: Vec<String>,
+    /// IDs of the guests that the caller moves to other nodes before the removal. Used only in check mode, with
+    /// O(state=absent).
+    #[option(internal, default = [], max_items = limits::GUESTS)]
+    pub moving_guests: Vec<u32>,
     /// Fingerprints of root's SSH keys on the remaining members. O(state=absent) does not revoke them, even if a
     /// removed node has the same key.
     #[option(internal, default = [], not_secret)]

@@ -38,7 +38,7 @@ fn restore_quorum(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps)
     if !survivors.contains(&own_facts.node) || !plan.has_changes(node)? {
         return Ok(Outcome::unchanged(description).returning(Output { survivors }));
     }
-    let reachable = plan.still_reachable(node, &args.nodes);
+    let reachable = plan.still_reachable(node, &args.nodes)?;
     ensure!(reachable.is_empty(), refusal_message(reachable));
     let diff = Diff::text(SHARED_CONF, plan.before.render(), plan.after.render());
     let outcome =

@@ -1,6 +1,6 @@
 //! Decides which nodes separate themselves, which member removes them, and which checks do not apply.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
@@ -43,6 +43,8 @@ pub struct Plan {
     pub(super) unreachable_members: Vec<String>,
     /// Nodes that M(sddc.pve.pve_ceph_leave) removes from Ceph.
     lost: Vec<String>,
+    /// The inventory's addresses of each leaving node.
+    addresses: BTreeMap<String, Vec<String>>,
     /// Whether only working members leave. Otherwise the removal is a repair.
     is_optional: bool,
     /// Removal checks that no longer apply after the separation.
@@ -151,7 +153,9 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let staying = Vec::from_iter(configured_names.filter(|name| !leaving_names.contains(name)));
     let is_participating = |name: &&String| members.iter().any(|(node, _)| node.name == **name);
     let remaining = other_nodes.filter(|node| staying.contains(&node.name)).filter_map(DesiredNode::facts);
+    let leaving = args.nodes.iter().filter(|node| leaving_names.contains(&node.name));
     Ok(Plan {
+        addresses: leaving.map(|node| (node.name.clone(), addresses(node))).collect(),
         member_keys: remaining.flat_map(|facts| facts.root_keys.clone()).collect(),
         unreachable_members: staying.iter().filter(|name| !is_participating(name)).cloned().collect(),
         separated: departures.iter().filter_map(|entry| entry.host.clone()).collect(),
@@ -248,6 +252,11 @@ fn departure(name: &str, args: &Args) -> Departure {
         host: inventory_node.filter(|node| node.facts().is_some()).map(inventory_host),
         node,
     }
+}
+
+fn addresses(node: &DesiredNode) -> Vec<String> {
+    let links = node.links.iter().flatten().map(|link| link.address.clone());
+    links.chain([node.address.clone()]).collect()
 }
 
 fn inventory_host(node: &DesiredNode) -> String {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
+use formats::corosync_conf::CorosyncConf;
 use host::Node;
 use module_support::audit::Entry;
 use module_support::comma_list;
@@ -64,7 +65,7 @@ fn fail_over(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> W
     }
     // The preview of a reinstatement runs before the nodes have joined.
     if !(check_mode && args.during == Some(During::Reinstate)) {
-        ensure_stopped(node, args, &membership, &failovers).context("nothing was changed")?;
+        ensure_stopped(node, args, &conf, &membership, &failovers).context("nothing was changed")?;
     }
 
     let did: Vec<String> = failovers.iter().flat_map(Failover::descriptions).collect();
@@ -81,19 +82,26 @@ fn fail_over(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> W
         (true, false) => replicas.join("; "),
         (true, true) => "no guest needs to be started from a replica".to_owned(),
     };
-    Ok(Outcome::new(!did.is_empty(), msg).returning(Output { replicas, did }))
+    let guests = failovers.iter().map(|failover| failover.guest.vmid).collect();
+    Ok(Outcome::new(!did.is_empty(), msg).returning(Output { replicas, did, guests }))
 }
 
 /// Fails if a guest that is to move may still be running on its node.
 fn ensure_stopped(
     node: &Node,
     args: &Args,
+    conf: &CorosyncConf,
     membership: &MembershipState,
     failovers: &[Failover],
 ) -> anyhow::Result<()> {
     let sources: BTreeSet<&str> = failovers.iter().filter_map(Failover::source).collect();
-    for lost in sources {
-        failover::ensure_powered_off(node, lost, membership, args.during == Some(During::Remove))?;
+    if !sources.is_empty() {
+        failover::ensure_majority(node, conf, membership)?;
+    }
+    let is_probed = !args.ignore.iter().any(|id| id == "node-answers");
+    for lost in sources.into_iter().filter(|lost| is_probed && !membership.online.contains(*lost)) {
+        let addresses = args.addresses.as_ref().and_then(|addresses| addresses.get(lost));
+        failover::ensure_powered_off(node, conf, lost, addresses.map_or(&[], Vec::as_slice))?;
     }
     for failover in failovers {
         if let Some(lost) = failover.source().filter(|lost| membership.online.contains(*lost)) {

@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
+use std::collections::BTreeMap;
+
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
@@ -20,10 +22,16 @@ pub struct Args {
     /// for it. Without guests, the module only reports.
     #[option(default = [], max_items = limits::GUESTS)]
     pub guests: Vec<String>,
-    /// The playbook's operation. V(remove) has verified that the nodes are powered off, and makes the module delete the
-    /// guests' jobs to them. V(reinstate), in check mode, predicts the result before the nodes have joined.
+    /// The playbook's operation. V(remove) makes the module delete the guests' jobs to the nodes. V(reinstate), in check
+    /// mode, predicts the result before the nodes have joined.
     #[option(internal)]
     pub during: Option<During>,
+    /// The inventory's addresses of each node, which are probed in addition to those that the cluster knows.
+    #[option(internal)]
+    pub addresses: Option<BTreeMap<String, Vec<String>>>,
+    /// The checks that the removal ignores. With V(node-answers), the nodes are not probed.
+    #[option(internal, default = [])]
+    pub ignore: Vec<String>,
     #[option(like = AUDIT)]
     pub audit: AuditPolicy,
     /// Timeout in seconds for starting one guest.
@@ -49,6 +57,9 @@ pub struct Output {
     /// The changes that were made, or would be made in check mode.
     #[result(sample = ["start VM 101 on node2"])]
     pub did: Vec<String>,
+    /// The IDs of the requested guests that are, or would be, on another node afterwards.
+    #[result(internal)]
+    pub guests: Vec<u32>,
 }
 
 /// The module specification.
@@ -63,8 +74,9 @@ pub static SPEC: Spec = Spec {
          other copies. If you choose another replica by name, the jobs that would overwrite the other copies are disabled.",
         "A guest that needs a disk, directory or device which the new node lacks is always refused.",
         "A template, or an HA resource in the state V(disabled), is moved but not started.",
-        "An offline node must not respond at its addresses. A node that is only cut off from the network still runs its \
-         guests, and the module cannot detect this, so make sure that the node is powered off.",
+        "An offline node must not respond at any address that corosync.conf, pmxcfs or /etc/hosts has for it. A node that \
+         is cut off from all networks still runs its guests, and the module cannot detect this, so make sure that the node \
+         is powered off.",
         "When the node returns, replication overwrites its copy of the guest's disks.",
     ],
     seealso: &[SeeAlso::Module("sddc.pve.pve_ha", "Recovers guests automatically.")],

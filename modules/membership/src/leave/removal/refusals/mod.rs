@@ -65,8 +65,8 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::error(
         "node-answers",
-        "No host responds at the addresses of an offline node, unless the node has been verified to be \
-         standalone.",
+        "The addresses of an offline node are known, and no host responds at any of them, unless the node has been \
+         verified to be standalone.",
         "Power the node off, or make it reachable from the controller.",
         (),
     ),
@@ -163,15 +163,11 @@ pub fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
 /// Whether all of these findings will clear without intervention, so that waiting is worthwhile. That is the case if
 /// nothing responds at the node's addresses, and corosync or HA has not yet noticed that the node is offline. `waited`
 /// is the time already spent waiting.
-pub fn are_transient(facts: &Facts, request: &Request, findings: &[Finding], waited: Duration) -> bool {
-    let is_accounted_for = |vmid: &u32| {
-        request.guests.contains(vmid) || facts.ha_resources.iter().any(|id| id.ends_with(&format!(":{vmid}")))
-    };
+pub fn are_transient(facts: &Facts, findings: &[Finding], waited: Duration) -> bool {
     let is_transient = |finding: &Finding| match finding.id.as_str() {
         "node-online" => waited < OFFLINE_DETECTION_TIMEOUT,
         "ha-active" => facts.ha_status_expires,
         "ha-resources" => facts.is_ha_recovering,
-        "guests" => facts.is_ha_recovering && facts.guests.iter().all(is_accounted_for),
         _ => false,
     };
     !findings.is_empty()
@@ -196,12 +192,14 @@ fn check_not_own_node(request: &Request) -> Option<Finding> {
 }
 
 fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
-    let blocking_guests = facts.guests.iter().filter(|vmid| !request.guests.contains(vmid));
+    // The check of the HA resources has the remedy for those.
+    let guests: Vec<u32> = facts.guests.iter().copied().filter(|vmid| !facts.is_ha_resource(*vmid)).collect();
+    let blocking_guests = guests.iter().filter(|vmid| !request.guests.contains(vmid));
     let blocking_guests: Vec<String> = blocking_guests.map(u32::to_string).collect();
     (!blocking_guests.is_empty()).then_some(())?;
     let (name, blocking_guests) = (&request.name, blocking_guests.join(", "));
     // The guests that are already listed may exist only in the /etc/pve of a node that was separated by hand.
-    let all_guests: BTreeSet<&u32> = facts.guests.iter().chain(&request.guests).collect();
+    let all_guests: BTreeSet<&u32> = guests.iter().chain(&request.guests).collect();
     let all_guests = Vec::from_iter(all_guests.into_iter().map(u32::to_string)).join(",");
     let text = match may_be_running(facts, request) {
         true => format!(
@@ -337,7 +335,14 @@ fn check_offline(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn check_unreachable(facts: &Facts, request: &Request) -> Option<Finding> {
     let is_online = facts.membership.online.contains(&request.name);
-    (!is_online && !facts.responding_addresses.is_empty()).then_some(())?;
+    (!is_online).then_some(())?;
+    if facts.responding_addresses.is_empty() {
+        let gap = facts.address_gap.as_ref()?;
+        return refusal(
+            "node-answers",
+            format!("it is unknown whether node {:?} is off, because {gap}", request.name),
+        );
+    }
     refusal(
         "node-answers",
         format!(

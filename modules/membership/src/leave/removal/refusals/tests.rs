@@ -35,12 +35,13 @@ fn finding_ids(facts: &Facts, request: &Request) -> Vec<String> {
 fn each_check_has_an_id_and_only_some_can_be_ignored() {
     assert!(finding_ids(&facts(), &request()).is_empty());
     type Change = fn(&mut Facts);
-    let cases: [(&str, Change); 11] = [
+    let cases: [(&str, Change); 12] = [
         ("guests", |facts| facts.guests = vec![100]),
         ("no-quorum", |facts| facts.membership.is_quorate = false),
         ("forced-quorum", |facts| facts.is_quorum_forced = true),
         ("node-online", |facts| facts.connected_links = vec![1]),
         ("node-answers", |facts| facts.responding_addresses = vec!["10.88.0.14 port 22".into()]),
+        ("node-answers", |facts| facts.address_gap = Some("no address is known for it".into())),
         ("ha-resources", |facts| facts.ha_resources = vec!["vm:100".into()]),
         ("ha-active", |facts| facts.is_ha_armed = true),
         ("ceph-services", |facts| facts.ceph_daemons = vec!["osd.3".into(), "mon.pve4".into()]),
@@ -115,8 +116,7 @@ fn quorum_is_not_required_if_there_is_nothing_to_remove() {
 #[test]
 fn findings_are_transient_if_the_cluster_has_not_yet_noticed_the_outage() {
     let seconds = Duration::from_secs;
-    let is_transient =
-        |facts: &Facts, waited| are_transient(facts, &request(), &refusals(facts, &request()), waited);
+    let is_transient = |facts: &Facts, waited| are_transient(facts, &refusals(facts, &request()), waited);
     let mut facts = Facts { addresses: vec!["10.88.0.14".into()], ..facts() };
     assert!(!is_transient(&facts, seconds(0)), "there is nothing to wait for");
     facts.membership.online.insert("pve4".into());
@@ -150,6 +150,20 @@ fn deleting_a_replication_job_to_an_offline_node_requires_force() {
 fn the_guests_finding_mentions_the_variable_for_discarding_them() {
     let refusal = refusals(&Facts { guests: vec![100], ..facts() }, &request()).remove(0).to_string();
     assert!(refusal.contains("has guests (100)") && refusal.contains("pve_leave_guests"), "{refusal}");
+}
+
+#[test]
+fn guests_that_ha_or_a_failover_moves_are_not_offered_for_discarding() {
+    let mut facts = Facts {
+        guests: vec![104, 105, 106],
+        ha_resources: vec!["ct:104".into(), "ct:105".into()],
+        replication_jobs: vec!["105-0".into()],
+        ..facts()
+    };
+    facts.forget_guests(&[105]);
+    assert_eq!(finding_ids(&facts, &request()), ["guests", "ha-resources"]);
+    let text = check_guests(&facts, &request()).unwrap().finding;
+    assert!(text.contains("has guests (106)") && text.contains("pve_leave_guests=106 "), "{text}");
 }
 
 #[test]

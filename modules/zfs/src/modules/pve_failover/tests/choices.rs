@@ -81,6 +81,17 @@ fn the_data_of_a_failed_run_counts_after_its_snapshot_was_deleted() {
 }
 
 #[test]
+fn a_later_run_counts_even_if_zfs_reports_no_writes_for_it() {
+    let fake = with_disks(TWO_DISKS, &[], &[]);
+    let stdout = listing(&[NEW, OLD]).replace(&format!("{SECOND}__\t4096"), &format!("{SECOND}__\t0"));
+    fake.on(move |_, cmd| {
+        let is_listing = cmd.program == "ssh" && cmd.line().contains("volume,snapshot");
+        is_listing.then(|| Ok(Output { code: Some(0), stdout: stdout.clone(), stderr: String::new() }))
+    });
+    assert_says(&refusal(&fake, "100"), &["its disks are from different times"]);
+}
+
+#[test]
 fn disks_from_one_run_start_and_stay_replicated() {
     let fake = with_disks(TWO_DISKS, &[NEW, OLD], &[NEW, NEW]);
     assert_eq!(call(&fake, json!({"guests": [100]}), false)["changed"], true);
@@ -162,4 +173,30 @@ fn a_disabled_resource_is_left_to_ha_while_its_node_is_being_fenced() {
         r#"{"service_status":{"vm:100":{"node":"pve3","state":"fence"}}}"#,
     );
     assert_says(&refusal(&fake, "100@pve2"), &["is managed by HA"]);
+}
+
+#[test]
+fn a_bridge_hook_script_or_cpu_that_the_node_lacks_is_found_before_the_guest_moves() {
+    let config = format!("{CONFIG}net0: virtio=1,bridge=vmbr1\nhookscript: local:snippets/a.sh\ncores: 2\n");
+    let fake = with_disks(&config, &[OLD], &[]);
+    fake.on(|_, cmd| {
+        let answers = [
+            ("ls /sys/class/net", "vmbr0\n"),
+            ("ls -A /var/lib/vz/snippets", "b.sh\n"),
+            ("cpuinfo", "processor: 0\n"),
+        ];
+        let (_, stdout) = answers.into_iter().find(|(command, _)| cmd.line().ends_with(command))?;
+        Some(Ok(Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() }))
+    });
+    assert_says(&refusal(&fake, "100@pve1"), &["pve1 lacks vmbr1, local:snippets/a.sh, 2 CPUs"]);
+}
+
+#[test]
+fn no_name_and_no_playbook_starts_a_guest_whose_node_responds_at_any_address() {
+    let fake = with_disks(CONFIG, &[], &[OLD]);
+    let request = json!({"guests": ["100@pve2"], "during": "remove", "addresses": {"pve3": ["10.90.0.13"]}});
+    fake.machine().ports.insert("10.90.0.13:22".parse().unwrap(), Port::Open);
+    assert_says(&call(&fake, request, false)["msg"].to_string(), &["a host responds at 10.90.0.13 port 22"]);
+    fake.write("/etc/hosts", "10.90.0.13 pve3\n");
+    assert_says(&refusal(&fake, "100@pve2"), &["a host responds at 10.90.0.13 port 22"]);
 }
