@@ -10,7 +10,7 @@ const LEVELS: [(&str, usize); 6] =
 /// By how many bytes the disks of a group may differ (OpenZFS `zpool_vdev.c`, `ZPOOL_FUZZ`).
 const SIZE_TOLERANCE: u64 = 16 << 20;
 
-/// Fails unless Proxmox VE accepts the name for a pool or a storage (PVE/JSONSchema.pm, `parse_storage_id`).
+/// Fails unless Proxmox VE accepts the name for a new pool or a storage (PVE/JSONSchema.pm, `parse_storage_id`).
 pub(crate) fn ensure_valid_name(name: &str) -> anyhow::Result<()> {
     let is_valid = name.len() >= 2
         && name.starts_with(|character: char| character.is_ascii_alphabetic())
@@ -24,12 +24,24 @@ pub(crate) fn ensure_valid_name(name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Fails unless an existing pool can have the name. ZFS allows more names than Proxmox VE does (OpenZFS `zfs_namecheck.c`).
+pub(crate) fn ensure_possible_name(name: &str) -> anyhow::Result<()> {
+    let is_possible = name.starts_with(|character: char| character.is_ascii_alphabetic())
+        && name.chars().all(|character| character.is_ascii_alphanumeric() || "-_.: ".contains(character));
+    ensure!(
+        is_possible,
+        "{name:?} is not a valid name for a pool: use letters, digits, hyphens, underscores or dots, beginning with a letter"
+    );
+    Ok(())
+}
+
 /// Returns the RAID level of a new pool, or the reason why ZFS cannot create it.
 pub(crate) fn raid_level(
     pool: &str,
     requested: Option<&str>,
     disks: &[&Disk],
 ) -> anyhow::Result<&'static str> {
+    ensure_valid_name(pool)?;
     let is_reserved =
         ["mirror", "raidz", "draid", "spare"].iter().any(|word| pool.starts_with(word)) || pool == "log";
     ensure!(!is_reserved, "ZFS reserves the name {pool:?}: choose another name for the pool");
@@ -64,6 +76,18 @@ pub(crate) fn raid_level(
         }
     }
     Ok(level)
+}
+
+/// Returns the arguments of `zpool create` that arrange the disks as Proxmox VE does for this level.
+pub(crate) fn groups(level: &str, disks: &[Disk]) -> String {
+    let paths: Vec<&str> = disks.iter().map(|disk| disk.path.as_str()).collect();
+    match level {
+        "single" => paths.join(" "),
+        "raid10" => {
+            paths.chunks(2).map(|pair| format!("mirror {}", pair.join(" "))).collect::<Vec<_>>().join(" ")
+        }
+        _ => format!("{level} {}", paths.join(" ")),
+    }
 }
 
 #[cfg(test)]
@@ -102,6 +126,11 @@ mod tests {
         for name in ["", "t", "1tank", "tank-", "rpool/data", "-f", "a b", "tänk"] {
             assert!(ensure_valid_name(name).is_err(), "{name}");
         }
-        assert!(raid_level("mirror1", None, &[&Disk::default()]).is_err());
+        for name in ["mirror1", "z", "tank_"] {
+            assert!(
+                ensure_possible_name(name).is_ok() && raid_level(name, None, &[&Disk::default()]).is_err()
+            );
+        }
+        assert!(["", "-f", "rpool/data"].iter().all(|name| ensure_possible_name(name).is_err()));
     }
 }

@@ -3,8 +3,11 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
+mod encryption;
 mod failover;
+mod import;
 mod layout;
 pub mod modules;
+mod mount_points;
 mod pool;
 mod storage;

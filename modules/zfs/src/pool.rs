@@ -8,12 +8,12 @@ use formats::disk::{Disk, format_size};
 use host::{Cmd, Node, RunError};
 use tools::disks;
 use tools::pvesh::{self, Change};
-use tools::zpool::{self, Device, Pool};
+use tools::zpool::import::PoolDataset;
+use tools::zpool::{self, Pool};
 
-use crate::layout;
+use crate::import::{self, Import};
+use crate::{layout, mount_points};
 
-/// The directories of which `zpool import` omits the name when it lists a pool's disks.
-const DEVICE_DIRS: [&str; 4] = ["", "/dev/disk/by-id/", "/dev/disk/by-path/", "/dev/"];
 /// The file whose presence shows that Ceph's tool for wiping disks is installed.
 const CEPH_VOLUME: &str = "/usr/sbin/ceph-volume";
 
@@ -26,6 +26,8 @@ const CREATION_ATTEMPTS: usize = 3;
 pub(crate) struct Request<'a> {
     pub(crate) own_name: &'a str,
     pub(crate) name: &'a str,
+    /// Whether the node has a storage on a pool of this name, or will have one when it has joined.
+    pub(crate) has_storage: bool,
     /// The disks for a new pool, as the user has named them.
     pub(crate) listed: &'a [String],
     /// The disks that are listed for the other nodes.
@@ -39,77 +41,78 @@ pub(crate) struct Request<'a> {
 pub(crate) enum Action {
     /// The node has no such pool, and gets none.
     Skip,
-    Adopt(Pool),
-    Import(Pool),
+    Adopt {
+        pool: Pool,
+        datasets: Vec<PoolDataset>,
+    },
+    Import(Import),
     Create {
         level: &'static str,
         disks: Vec<Disk>,
     },
 }
 
+impl Action {
+    /// Returns the datasets that the pool has already.
+    pub(crate) fn datasets(&self) -> &[PoolDataset] {
+        match self {
+            Self::Adopt { datasets, .. } | Self::Import(Import { datasets, .. }) => datasets,
+            Self::Skip | Self::Create { .. } => &[],
+        }
+    }
+}
+
 impl Request<'_> {
     /// Chooses the action, or fails with the reason why there is no safe one.
-    pub(crate) fn plan(&self, node: &Node, all_disks: &[Disk]) -> anyhow::Result<Action> {
-        zpool::ensure_none_suspended(node)?;
-        let imported = match zpool::imported(node) {
+    pub(crate) fn plan(
+        &self,
+        node: &Node,
+        all_disks: &[Disk],
+        notes: &mut Vec<String>,
+    ) -> anyhow::Result<Action> {
+        let imported = match zpool::imported(node, self.name) {
             Err(error) if matches!(error.downcast_ref(), Some(RunError::NotFound { .. })) => {
                 ensure!(self.listed.is_empty(), "ZFS is not installed: install the package zfsutils-linux");
                 return Ok(Action::Skip);
             }
             imported => imported?,
         };
-        if let Some(pool) = imported.into_iter().find(|pool| pool.name == self.name) {
-            return Ok(Action::Adopt(pool));
+        if let Some(pool) = imported {
+            return Ok(match zpool::import::staged_id(node, self.name)? {
+                Some(id) => Action::Import(Import::of_staged(node, pool, id)?),
+                None => Action::Adopt { datasets: zpool::import::datasets(node, self.name)?, pool },
+            });
         }
-        let mut importable = zpool::importable(node)?;
-        importable.retain(|pool| pool.name == self.name);
-        ensure!(
-            importable.len() < 2,
-            "the disks hold several pools named {}: \"zpool import\" lists them. Import the right one by its ID",
-            self.name
-        );
-        match importable.pop() {
-            Some(pool) => self.ensure_importable(node, &pool, all_disks).map(|()| Action::Import(pool)),
+        let is_listed = |pool: &Pool| self.foreign_disks(node, pool, all_disks).len() < self.listed.len();
+        match import::plan(node, self, is_listed, notes)? {
+            Some(import) => Ok(Action::Import(import)),
             None if self.listed.is_empty() => Ok(Action::Skip),
             None => self.plan_creation(node, all_disks),
         }
     }
 
-    /// Fails unless the pool is intact, is on the listed disks, and was last used by this node. A pool on shared disks that
-    /// another host has imported would be destroyed by a second import.
-    fn ensure_importable(&self, node: &Node, pool: &Pool, all_disks: &[Disk]) -> anyhow::Result<()> {
+    /// Returns the reasons not to put a storage on a pool that somebody else has imported.
+    pub(crate) fn objections(&self, node: &Node, action: &Action) -> anyhow::Result<Vec<String>> {
+        let Action::Adopt { pool, datasets } = action else { return Ok(Vec::new()) };
         let name = self.name;
-        ensure!(
-            ["ONLINE", "DEGRADED"].contains(&pool.state.as_str()),
-            "the disks hold a pool {name} that cannot be imported, because it is {}: \"zpool import\" shows the details. \
-             Connect its missing disks, or wipe the others if its data is no longer needed",
-            pool.state
-        );
-        ensure!(
-            self.listed.is_empty() || self.foreign_disks(node, pool, all_disks).len() < self.listed.len(),
-            "there already is a pool {name} on other disks, which is not imported: list its disks instead, or choose another name"
-        );
-        if pool.is_foreign() {
-            // ZFS keeps its label in the first partition of a whole disk.
-            let devices = pool.disks().filter_map(|disk| device_of(node, disk));
-            let candidates =
-                devices.flat_map(|device| ["", "1", "p1"].map(|suffix| format!("{device}{suffix}")));
-            let mut hosts = candidates
-                .filter(|path| node.exists(path))
-                .filter_map(|path| zpool::last_host(node, &path).transpose());
-            let host = hosts.next().transpose()?.unwrap_or_default();
-            ensure!(
-                host.split('.').next() == Some(self.own_name),
-                "pool {name} was last used by the host {host:?}, and was not exported: if you are sure that no other host \
-                 is using it, run \"zpool import -f {name}\""
-            );
-        }
-        Ok(())
+        let guest = import::guest_of(node, self.own_name, pool)?.map(|guest| {
+            format!(
+                "pool {name} is imported, although {guest} has its disks, and using both destroys it: run \
+                 \"zpool export {name}\", or take the disks away from the guest"
+            )
+        });
+        let covering =
+            mount_points::covering_system(node, datasets)?.into_iter().map(|(dataset, directory)| {
+                format!(
+                    "ZFS would mount {dataset} over {directory}: run \"zfs set canmount=noauto {dataset}\""
+                )
+            });
+        Ok(guest.into_iter().chain(covering).collect())
     }
 
     /// Returns the listed disks that are not part of the pool.
     fn foreign_disks(&self, node: &Node, pool: &Pool, all_disks: &[Disk]) -> Vec<&str> {
-        let members = Vec::from_iter(pool.disks().filter_map(|disk| device_of(node, disk)));
+        let members = import::devices(node, pool);
         let is_member = |name: &str| {
             disks::find(all_disks, name)
                 .is_ok_and(|disk| members.iter().any(|member| disks::is_part_of(member, &disk.device)))
@@ -180,8 +183,8 @@ impl Request<'_> {
     pub(crate) fn describe(&self, action: &Action) -> Option<String> {
         let name = self.name;
         match action {
-            Action::Skip | Action::Adopt(_) => None,
-            Action::Import(_) => Some(format!("import the existing pool {name}")),
+            Action::Skip | Action::Adopt { .. } => None,
+            Action::Import(import) => Some(import.describe()),
             Action::Create { level, disks } => {
                 let disks = disks.iter().map(|disk| format!("{} ({})", disk.path, format_size(disk.size)));
                 let note = if *level == "single" { ", without redundancy" } else { "" };
@@ -199,17 +202,14 @@ impl Request<'_> {
     ) -> anyhow::Result<()> {
         let name = self.name;
         let reason = match action {
-            Action::Skip | Action::Adopt(_) => return Ok(()),
-            Action::Import(pool) => {
-                zpool::import(node, pool).with_context(|| format!("cannot import pool {name}"))?;
+            Action::Skip | Action::Adopt { .. } => return Ok(()),
+            Action::Import(import) => {
+                import.apply(node).with_context(|| format!("cannot import pool {name}"))?;
                 "see \"zpool import\"".to_owned()
             }
             Action::Create { level, disks } => self.create(node, level, disks, warnings)?,
         };
-        ensure!(
-            zpool::imported(node)?.iter().any(|pool| pool.name == name),
-            "pool {name} is still missing: {reason}"
-        );
+        ensure!(zpool::imported(node, name)?.is_some(), "pool {name} is still missing: {reason}");
         Ok(())
     }
 
@@ -245,13 +245,4 @@ impl Request<'_> {
         }
         Ok(reason)
     }
-}
-
-/// Returns the kernel's name of a pool's disk or partition, unless it is missing.
-fn device_of(node: &Node, disk: &Device) -> Option<String> {
-    DEVICE_DIRS
-        .iter()
-        .map(|dir| format!("{dir}{}", disk.name))
-        .filter(|path| path.starts_with('/'))
-        .find_map(|path| node.canonicalize(&path))
 }

@@ -7,9 +7,12 @@ use anyhow::{bail, ensure};
 use formats::storages::{Storage, Storages};
 use host::{Cmd, Deadline, Node};
 use tools::pvesh::{self, Change};
+use tools::zpool::{self, import::PoolDataset};
+
+use crate::layout;
 
 /// The pool and the dataset for guests that the Proxmox VE installer creates.
-const INSTALLER_POOL: (&str, &str) = ("rpool", "rpool/data");
+pub(crate) const INSTALLER_POOL: (&str, &str) = ("rpool", "rpool/data");
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The storage that a node should have.
@@ -24,8 +27,9 @@ pub(crate) struct Request<'a> {
 pub(crate) struct Plan {
     /// The storage's ID.
     pub(crate) id: String,
-    /// A dataset that the storage needs, and that does not exist yet.
-    dataset: Option<String>,
+    /// The dataset below which the storage keeps its volumes.
+    pub(crate) dataset: String,
+    lacks_dataset: bool,
     change: Option<Change>,
     /// Whether the administrator has disabled the storage.
     pub(crate) is_disabled: bool,
@@ -33,8 +37,8 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn descriptions(&self) -> Vec<String> {
-        let dataset = self.dataset.iter().map(|dataset| format!("create dataset {dataset}"));
-        dataset.chain(self.change.iter().map(|change| change.description.clone())).collect()
+        let dataset = self.lacks_dataset.then(|| format!("create dataset {}", self.dataset));
+        dataset.into_iter().chain(self.change.iter().map(|change| change.description.clone())).collect()
     }
 }
 
@@ -72,21 +76,29 @@ impl Request<'_> {
         Ok(named)
     }
 
-    /// Plans the changes. `has_dataset` tells whether a dataset below the pool will exist once the pool is there.
-    pub(crate) fn plan(
-        &self,
-        node: &Node,
-        has_dataset: impl Fn(&str) -> anyhow::Result<bool>,
-    ) -> anyhow::Result<Plan> {
-        let (storages, own_name) = (observe::storage_list(node)?, self.own_name);
-        let Some(storage) = self.select(&storages)? else {
+    /// Plans the changes, given the datasets that exist once the pool is there.
+    pub(crate) fn plan(&self, storages: &Storages, datasets: &[PoolDataset]) -> anyhow::Result<Plan> {
+        let own_name = self.own_name;
+        let has_dataset =
+            |name: &str| name == self.pool || datasets.iter().any(|dataset| dataset.name == name);
+        let Some(storage) = self.select(storages)? else {
             let id = self.id.unwrap_or(self.pool);
-            let is_installed = self.pool == INSTALLER_POOL.0 && has_dataset(INSTALLER_POOL.1)?;
+            ensure!(
+                layout::ensure_valid_name(id).is_ok(),
+                "Proxmox VE does not accept {id:?} as the ID of a storage: set pve_zfs_storage to another ID"
+            );
+            let is_installed = self.pool == INSTALLER_POOL.0 && has_dataset(INSTALLER_POOL.1);
+            let dataset = if is_installed { INSTALLER_POOL.1 } else { self.pool };
             let change = Change::new(format!("add {own_name} to the new storage {id}"), "create", "/storage");
-            let change = change.with("storage", id).with("type", "zfspool");
-            let change = change.with("pool", if is_installed { INSTALLER_POOL.1 } else { self.pool });
+            let change = change.with("storage", id).with("type", "zfspool").with("pool", dataset);
             let change = change.with("content", "images,rootdir").with("sparse", "1").with("nodes", own_name);
-            return Ok(Plan { id: id.to_owned(), dataset: None, change: Some(change), is_disabled: false });
+            return Ok(Plan {
+                id: id.to_owned(),
+                dataset: dataset.to_owned(),
+                lacks_dataset: false,
+                change: Some(change),
+                is_disabled: false,
+            });
         };
         let (id, dataset) = (storage.id.clone(), storage.zfs_pool().unwrap_or(self.pool));
         let change = storage.nodes().filter(|_| !self.includes_node(storage)).map(|nodes| {
@@ -94,29 +106,24 @@ impl Request<'_> {
                 Change::new(format!("add {own_name} to storage {id}"), "set", format!("/storage/{id}"));
             change.with("nodes", [&nodes[..], &[own_name]].concat().join(","))
         });
-        let dataset = (dataset != self.pool && !has_dataset(dataset)?).then(|| dataset.to_owned());
-        Ok(Plan { id, dataset, change, is_disabled: !storage.is_enabled() })
+        Ok(Plan {
+            id,
+            dataset: dataset.to_owned(),
+            lacks_dataset: !has_dataset(dataset),
+            change,
+            is_disabled: !storage.is_enabled(),
+        })
     }
 
     /// Makes the changes that are missing now that the pool exists.
     pub(crate) fn apply(&self, node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-        let plan = || self.plan(node, |dataset| exists(node, dataset));
-        if let Some(dataset) = plan()?.dataset {
+        let datasets = zpool::import::datasets(node, self.pool)?;
+        let plan = || self.plan(&observe::storage_list(node)?, &datasets);
+        if let Plan { lacks_dataset: true, dataset, .. } = plan()? {
             node.run_ok(&Cmd::new("zfs", ["create", "-p", &dataset], TIMEOUT))?;
         }
         // Another node may be adding itself at the same time, and each writes the whole list of nodes.
         let _lock = operation::cluster_lock::ClusterLock::acquire(node, "sddc-pve-zfs-storage", deadline)?;
         pvesh::apply(node, deadline, || Ok(Vec::from_iter(plan()?.change)))
     }
-}
-
-/// Returns whether a dataset exists on this node.
-pub(crate) fn exists(node: &Node, dataset: &str) -> anyhow::Result<bool> {
-    let output = node.run(&Cmd::new("zfs", ["list", "-H", "-o", "name", dataset], TIMEOUT))?;
-    ensure!(
-        output.is_success() || output.stderr.contains("does not exist"),
-        "cannot look up {dataset}: {}",
-        output.tail()
-    );
-    Ok(output.is_success())
 }

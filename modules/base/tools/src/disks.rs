@@ -24,6 +24,7 @@ const HEAD_SIZE: u64 = 200 << 20;
 const TAIL_SIZE: u64 = 1 << 20;
 const BLOCK_SIZE: usize = 1 << 20;
 const NAME_DIRS: [&str; 2] = ["/dev/disk/by-id", "/dev/disk/by-path"];
+const ALL_GUESTS: [Kind; 2] = [Kind::Qemu, Kind::Lxc];
 /// Timeout for reading the signatures of a device. It must be long enough for a slow disk.
 const WIPEFS_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -33,7 +34,7 @@ type Problem = (DiskProblem, String);
 /// Lists all disks that Proxmox VE can use for an OSD or a ZFS pool, whether or not they are empty.
 pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Vec<Disk>> {
     let disk_entries = entries(node, own_name, timeout)?;
-    let referenced = guest_devices(node, own_name)?;
+    let referenced = guest_devices(node, own_name, &ALL_GUESTS)?;
     let mut disks = Vec::new();
     for entry in &disk_entries {
         let mut disk = parse(entry);
@@ -47,6 +48,12 @@ pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Ve
             None => find_problem(node, &disk, &referenced)?,
         };
         (disk.problem_kind, disk.problem) = problem.unzip();
+        if entry["used"].as_str().is_some_and(|used| used.to_lowercase().starts_with("zfs"))
+            && let Some(pool) = pool_on(node, &disk.device)
+        {
+            let usage = if disk.problem_kind == Some(DiskProblem::InUse) { "is in use by" } else { "holds" };
+            disk.problem = Some(format!("it {usage} the ZFS pool {pool}"));
+        }
         disks.push(disk);
     }
     Ok(disks)
@@ -170,7 +177,7 @@ pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
 
 /// Checks an empty disk again. Returns the reason why it is no longer empty, or `None` if it still is.
 pub fn current_problem(node: &Node, own_name: &str, disk: &Disk) -> anyhow::Result<Option<String>> {
-    Ok(find_problem(node, disk, &guest_devices(node, own_name)?)?.map(|(_, text)| text))
+    Ok(find_problem(node, disk, &guest_devices(node, own_name, &ALL_GUESTS)?)?.map(|(_, text)| text))
 }
 
 fn parse(entry: &Value) -> Disk {
@@ -202,6 +209,14 @@ fn reported_use(entry: &Value) -> Option<Problem> {
         "LVM" => (DiskProblem::UnusedLvm, "it is used by LVM".to_owned()),
         other => (DiskProblem::UnusedData, format!("it is used by {other}")),
     })
+}
+
+/// Returns the name of the ZFS pool on a disk or on one of its partitions. It only improves a message, so it may be unknown.
+fn pool_on(node: &Node, device: &str) -> Option<String> {
+    let args = ["--noheadings", "--raw", "--output", "FSTYPE,LABEL", device];
+    let listing = node.run_ok(&Cmd::new("lsblk", args, WIPEFS_TIMEOUT)).ok()?.stdout;
+    let mut names = listing.lines().filter_map(|line| line.strip_prefix("zfs_member "));
+    names.find(|name| !name.is_empty()).map(str::to_owned)
 }
 
 /// Describes the active use, if any, of a disk that Proxmox VE reports as used. The kernel does not hold a disk open if
@@ -265,10 +280,10 @@ fn persistent_names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
 
 /// Returns the devices that guest configurations refer to, each with its guest. A guest on another node only counts if
 /// it uses a name that identifies the disk on every node.
-fn guest_devices(node: &Node, own_name: &str) -> anyhow::Result<Vec<(String, String)>> {
+pub fn guest_devices(node: &Node, own_name: &str, kinds: &[Kind]) -> anyhow::Result<Vec<(String, String)>> {
     let mut references = Vec::new();
     for host in node.pmxcfs().list("/etc/pve/nodes")? {
-        for kind in [Kind::Qemu, Kind::Lxc] {
+        for kind in kinds {
             let directory = format!("/etc/pve/nodes/{host}/{}", kind.directory());
             for file in node.pmxcfs().list(&directory)? {
                 let text = node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default();

@@ -46,4 +46,5 @@ pub mod tasks;
 pub mod time_sync;
 pub mod upgrade_checklist;
 pub mod zfs;
+pub mod zfs_encryption;
 pub mod zpool;

@@ -192,6 +192,21 @@ pub fn properties(
     datasets.iter().map(parse).collect::<anyhow::Result<_>>().with_context(failure)
 }
 
+/// Reads the properties of a dataset, unless the member lacks the dataset or has no ZFS.
+pub fn properties_if_present(node: &Node, member: &str, dataset: &str) -> anyhow::Result<Option<Properties>> {
+    let output = run(node, member, &GET_ARGS, &BTreeSet::from([dataset]))?;
+    // A shell exits with 127 if it cannot find the program.
+    if lacks_only_datasets(&output) || output.code == Some(127) {
+        return Ok(None);
+    }
+    ensure!(
+        output.is_success(),
+        "cannot look up {dataset} on {member}: {}",
+        output.tail().replace('\n', " | ")
+    );
+    parse_properties(&output.stdout, dataset).map(Some)
+}
+
 /// Quotes a name for a shell, if it needs that. The name of a dataset may contain spaces.
 pub fn quoted(name: &str) -> String {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "/@_-.:".contains(character);

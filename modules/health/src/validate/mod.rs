@@ -293,12 +293,13 @@ pub fn add_storages(
         |check: &Finding| ["ceph-monitors", "ceph-data"].contains(&&*check.id) && check.is_fatal();
     let is_ceph_down = inspection.checks.iter().any(is_ceph_outage);
     let (selection, location) = (expected.selection(), expected.location(&inspection.facts.node));
-    let pools = if selection.skips_all(zfs::CHECKS) { Ok(Vec::new()) } else { zpool::health(node) };
+    let pools =
+        if selection.skips_all(zfs::CHECKS) { Ok(Vec::new()) } else { zfs::pools(node, &inspection.facts) };
     let is_zfs_down = pools.iter().flatten().any(zpool::Pool::is_suspended);
     inspection.checks.extend(match pools {
         Ok(pools) if pools.is_empty() => Vec::new(),
         Ok(pools) => selection.run(zfs::CHECKS, &zfs::Subject { pools: &pools, location: location.clone() }),
-        Err(error) => vec![selection.evaluate(&zfs::CHECKS[0], Err(error))],
+        Err(error) => vec![selection.evaluate(&zfs::CHECKS[0], zfs::unreadable(&location, &error))],
     });
     let result = states.and_then(|states| {
         let finding = states.evaluate(&location, is_ceph_down, is_zfs_down);

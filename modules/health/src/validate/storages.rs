@@ -44,6 +44,8 @@ pub struct StorageStates {
     on_ceph: Vec<String>,
     /// The storages on local ZFS pools.
     on_zfs: Vec<String>,
+    /// Those of them whose pool is suspended.
+    on_suspended_pool: Vec<String>,
 }
 
 impl StorageStates {
@@ -58,12 +60,15 @@ impl StorageStates {
             ids.retain(|id| id != "local" && !was_just_active(&published, &own_name, id, now));
         }
         let mut states = Self { on_ceph: LocalCeph { monitors: &[] }.storages(&config), ..Self::default() };
-        let on_zfs = config.iter().filter(|storage| storage.zfs_pool().is_some());
-        states.on_zfs.extend(on_zfs.map(|storage| storage.id.clone()));
-        // Every test would leave a process behind that cannot be killed.
-        if let Err(error) = tools::zpool::ensure_none_suspended(node) {
-            let untested = ids.extract_if(.., |id| states.on_zfs.contains(id));
-            states.unusable.extend(untested.map(|id| (id, error.to_string())));
+        for (id, dataset) in config.iter().filter_map(|storage| Some((&storage.id, storage.zfs_pool()?))) {
+            states.on_zfs.push(id.clone());
+            // A test would leave a process behind that cannot be killed.
+            if let Err(error) = tools::zpool::ensure_not_suspended(node, [dataset]) {
+                states.on_suspended_pool.push(id.clone());
+                states
+                    .unusable
+                    .extend(ids.extract_if(.., |other| other == id).map(|id| (id, error.to_string())));
+            }
         }
         let output = if ids.is_empty() { String::new() } else { run_script(node, &ids)? };
         for id in ids {
@@ -82,8 +87,9 @@ impl StorageStates {
         is_ceph_down: bool,
         is_zfs_down: bool,
     ) -> anyhow::Result<Finding> {
-        let is_reported =
-            |id| is_ceph_down && self.on_ceph.contains(id) || is_zfs_down && self.on_zfs.contains(id);
+        let is_reported = |id| {
+            is_ceph_down && self.on_ceph.contains(id) || is_zfs_down && self.on_suspended_pool.contains(id)
+        };
         let unusable = self.unusable.iter().filter(|(id, _)| !is_reported(id));
         let problems =
             Vec::from_iter(unusable.map(|(id, reason)| format!("storage {id} is not usable: {reason}")));

@@ -1,8 +1,10 @@
 //! Checks the health of this node's ZFS pools, including the root pool.
 
 use formats::check::Check;
+use formats::facts::NodeFacts;
 use formats::finding::Finding;
-use tools::zpool::{FULL_PERCENT, Pool};
+use host::Node;
+use tools::zpool::{self, FULL_PERCENT, Pool};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -13,8 +15,8 @@ const NEARLY_FULL_PERCENT: u64 = 85;
 pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "zfs-pools",
-        "Every imported ZFS pool and each of its disks is online. The ZFS checks run only on nodes with a pool, for alerts \
-         and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
+        "Every imported ZFS pool and each of its disks is online. A spare that is in use is a warning. The ZFS checks run only \
+         on nodes with a pool or a ZFS storage, for alerts and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
          report, and a warning otherwise.",
         "Reconnect or replace the disk. See [A pool is not healthy](zfs.md#a-pool-is-not-healthy).",
         states,
@@ -22,7 +24,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "zfs-errors",
         "No ZFS pool has damaged data. Errors of a disk that ZFS has repaired are a warning.",
-        "Restore the files that `zpool status -v` lists. Check or replace the disk, then run `zpool clear POOL`.",
+        "Restore or delete the files that `zpool status -v` lists, and run `zpool scrub POOL`. Check or replace the disk, then run \
+         `zpool clear POOL`.",
         errors,
     ),
     Check::warning(
@@ -41,6 +44,24 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         space,
     ),
 ];
+
+/// Returns the node's pools.
+pub(super) fn pools(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<Pool>> {
+    let has_storage = facts.pmxcfs.mounted
+        && observe::storage_list(node)?.used_by(&facts.node).any(|storage| storage.zfs_pool().is_some());
+    if has_storage { zpool::health_in_use(node) } else { zpool::health(node) }
+}
+
+/// Returns the finding for a node whose pools cannot be inspected.
+pub(super) fn unreadable(location: &str, error: &anyhow::Error) -> anyhow::Result<Finding> {
+    Finding::failed(
+        format!(
+            "{location}the state of the ZFS pools is unknown: {}",
+            format!("{error:#}").replace('\n', " | ")
+        ),
+        "make sure that ZFS is installed for the running kernel, so that \"zpool status\" works",
+    )
+}
 
 /// The input to the checks.
 pub(super) struct Subject<'a> {
@@ -83,22 +104,38 @@ impl Subject<'_> {
 }
 
 fn states(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let problems = subject.problems(Pool::state_problem);
+    let problems = subject.problems(|pool| {
+        let texts: Vec<String> = pool.state_problem().into_iter().chain(pool.spares_in_use()).collect();
+        (!texts.is_empty()).then(|| texts.join("; "))
+    });
     if problems.is_empty() {
         let describe =
             |pool: &Pool| format!("{} is {}% full", pool.name, pool.used_percent.unwrap_or_default());
         return Finding::passed(Vec::from_iter(subject.pools.iter().map(describe)).join(", "));
     }
-    let hint = match subject.pools.iter().find(|pool| pool.is_suspended()) {
-        Some(pool) => format!("reconnect its disks and run \"zpool clear {}\", or reset the node", pool.name),
-        None => "reconnect or replace the disk: \"zpool status\" shows the details".to_owned(),
-    };
-    Finding::failed(problems.join("; "), hint)
+    let mut remedies: Vec<String> = subject.pools.iter().flat_map(Pool::remedies).collect();
+    remedies.dedup();
+    if subject.pools.iter().any(|pool| pool.state_problem().is_some()) {
+        Finding::failed(problems.join("; "), remedies.join("; "))
+    } else {
+        Finding::warned(problems.join("; "), remedies.join("; "))
+    }
 }
 
+/// Only a scrub removes files from the list of damaged ones, and only `zpool clear` resets the disks' counters.
 fn errors(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let hint = "restore any files that \"zpool status -v\" lists, check or replace the disk, and then run \"zpool clear POOL\"";
-    subject.graded(Pool::data_errors, Pool::disk_errors, hint)
+    let remedy = |pool: &Pool| {
+        let name = &pool.name;
+        if pool.data_errors().is_some() {
+            return Some(format!(
+                "restore or delete the files that \"zpool status -v\" lists, check or replace the disk, and then run \
+                 \"zpool scrub -w {name} && zpool clear {name}\""
+            ));
+        }
+        pool.disk_errors().map(|_| format!("check or replace the disk, and then run \"zpool clear {name}\""))
+    };
+    let remedies: Vec<String> = subject.pools.iter().filter_map(remedy).collect();
+    subject.graded(Pool::data_errors, Pool::disk_errors, &remedies.join("; "))
 }
 
 fn space(subject: &Subject<'_>) -> anyhow::Result<Finding> {

@@ -55,6 +55,19 @@ fn empty_disk_is_listed_under_its_persistent_name() {
 }
 
 #[test]
+fn a_disk_with_a_zfs_pool_is_described_by_the_name_of_the_pool() {
+    for used in ["ZFS", "zfs_member"] {
+        let fake = with_disk(&format!(r#","used":"{used}""#));
+        fake.answer(
+            "lsblk --noheadings --raw --output FSTYPE,LABEL /dev/sdb",
+            0,
+            " \nzfs_member backup\n \n",
+        );
+        assert_eq!(only_disk(&fake).problem.as_deref(), Some("it holds the ZFS pool backup"));
+    }
+}
+
+#[test]
 fn osds_on_a_disk_are_listed() {
     let disk = only_disk(&with_disk(r#","osdid-list":["3","4"],"used":"LVM""#));
     assert_eq!((disk.osds.as_slice(), disk.problem.as_deref()), (&[3, 4][..], Some("it is used by LVM")));

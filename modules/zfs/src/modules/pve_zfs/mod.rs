@@ -8,15 +8,17 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
 use formats::disk::Disk;
+use formats::storages::Storage;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
 use module_support::disk_lists;
 use module_support::steps::Steps;
 use serde_json::Value;
-use tools::{disks, names};
+use tools::{disks, names, zpool};
 
+use crate::import::{self, Import, UnsafeToJoin};
 use crate::pool::{self, Action};
-use crate::{layout, storage};
+use crate::{encryption, layout, storage};
 use spec::{Args, Output, State};
 
 /// The module's specification and entry point.
@@ -25,7 +27,8 @@ pub static MODULE: Module<Node, Output> =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
-    [&args.pool].into_iter().chain(&args.storage).try_for_each(|name| layout::ensure_valid_name(name))?;
+    layout::ensure_possible_name(&args.pool)?;
+    args.storage.iter().try_for_each(|id| layout::ensure_valid_name(id))?;
     names::ensure_root(node)?;
     Steps::record(node, |steps| set_up(node, &args, check_mode, steps))
 }
@@ -37,27 +40,41 @@ fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Modu
     let listed = listed_elsewhere.remove(own_name.as_str()).unwrap_or_else(|| args.disks.clone());
     let listed = if is_import { &[] } else { &listed[..] };
     let (raid, ashift) = (args.raid.as_deref(), args.ashift);
-    let pool = pool::Request { own_name: &own_name, name, listed, listed_elsewhere, raid, ashift, timeout };
+    let is_on_pool = |storage: &Storage| storage.zfs_pool().map(zpool::pool_of) == Some(name);
+    let has_storage = is_import || observe::storage_list(node)?.used_by(&own_name).any(is_on_pool);
+    let pool = pool::Request {
+        own_name: &own_name,
+        name,
+        has_storage,
+        listed,
+        listed_elsewhere,
+        raid,
+        ashift,
+        timeout,
+    };
     let storage = storage::Request { own_name: &own_name, pool: name, id: args.storage.as_deref() };
     let all_disks = match is_import {
         true => Vec::new(),
         false => steps.attempt(node, "list the disks", || disks::list(node, &own_name, timeout))?,
     };
     let candidates = if is_import { Vec::new() } else { disks::candidates(&own_name, &all_disks) };
-    let planned = plan(node, &pool, (!is_import).then_some(&storage), &all_disks, &mut steps.warnings);
+    let mut notes = Vec::new();
+    let planned = plan(node, args, &pool, &storage, &all_disks, &mut notes);
+    steps.warnings.extend(notes.iter().map(|note| format!("{own_name}: {note}")));
     let (action, did) = match planned {
         Ok(planned) => planned,
         Err(error) => {
             let refusals =
                 Vec::from_iter(format!("{error:#}").lines().map(|line| format!("{own_name}: {line}")));
             let msg = format!("nothing was changed: pool {name} cannot be set up\n{}", refusals.join("\n"));
-            if is_import && !args.fail_on_refuse {
+            let must_fail = args.fail_on_refuse || is_import && error.is::<UnsafeToJoin>();
+            if is_import && !must_fail {
                 steps.warnings.extend(
                     refusals.iter().map(|refusal| format!("pool {name} is not imported on {refusal}")),
                 );
             }
             let output = Output { candidates, refusals, ..Output::default() };
-            return match args.fail_on_refuse {
+            return match must_fail {
                 true => Err(Failure::new(msg).returning(output)),
                 false => Ok(Outcome::unchanged(msg).returning(output)),
             };
@@ -112,30 +129,44 @@ fn ensure_writable(node: &Node, args: &Args) -> anyhow::Result<()> {
 /// Returns what happens to the pool, and the descriptions of all changes.
 fn plan(
     node: &Node,
+    args: &Args,
     pool: &pool::Request<'_>,
-    storage: Option<&storage::Request<'_>>,
+    storage: &storage::Request<'_>,
     all_disks: &[Disk],
-    warnings: &mut Vec<String>,
+    notes: &mut Vec<String>,
 ) -> anyhow::Result<(Action, Vec<String>)> {
-    let action = pool.plan(node, all_disks)?;
-    let (mut did, mut notes) = (Vec::from_iter(pool.describe(&action)), Vec::new());
-    if let Action::Adopt(existing) | Action::Import(existing) = &action {
-        notes = pool.differences(node, existing, all_disks);
+    let action = pool.plan(node, all_disks, notes)?;
+    let mut did = Vec::from_iter(pool.describe(&action));
+    let mut objections = pool.objections(node, &action)?;
+    if let Action::Adopt { pool: existing, .. } | Action::Import(Import { pool: existing, .. }) = &action {
+        notes.extend(pool.differences(node, existing, all_disks));
     }
-    if let Some(storage) = storage.filter(|_| !matches!(action, Action::Skip)) {
-        let plan = storage.plan(node, |dataset| match action {
-            Action::Adopt(_) => storage::exists(node, dataset),
-            _ => Ok(matches!(action, Action::Import(_))),
-        })?;
-        did.extend(plan.descriptions());
-        notes.extend(plan.is_disabled.then(|| {
-            format!(
-                "storage {0} is disabled and stays so: to enable it, run \"pvesm set {0} --disable 0\"",
-                plan.id
-            )
-        }));
+    if let Action::Import(import) = &action {
+        notes.extend(import.locked_note());
     }
-    warnings.extend(notes.iter().map(|note| format!("{}: {note}", pool.own_name)));
+    match (&action, args.state) {
+        (Action::Skip, _) => {}
+        (_, State::Imported) => {
+            notes.extend(import::predecessors(node, pool.name)?);
+            for (dataset, member) in args.encrypted.iter().flatten() {
+                notes.extend(encryption::before_join(node, pool, &action, dataset, member)?);
+            }
+        }
+        (_, State::Present) => {
+            let storages = observe::storage_list(node)?;
+            let plan = storage.plan(&storages, action.datasets())?;
+            did.extend(plan.descriptions());
+            objections.extend(encryption::objections(node, pool, &action, &storages, &plan.dataset)?);
+            notes.extend(plan.is_disabled.then(|| {
+                format!(
+                    "storage {0} is disabled and stays so: to enable it, run \"pvesm set {0} --disable 0\"",
+                    plan.id
+                )
+            }));
+        }
+    }
+    ensure!(objections.is_empty() || did.is_empty(), objections.join("\n"));
+    notes.extend(objections);
     Ok((action, did))
 }
 

@@ -39,7 +39,11 @@ pub struct Args {
     /// The inventory host of each node.
     #[option(internal)]
     pub hosts: Option<BTreeMap<String, String>>,
-    /// Whether a refusal makes the module fail. Otherwise it is returned in RV(refusals).
+    /// With O(state=imported), the datasets that are encrypted in the cluster that the node will join, each with such a member.
+    #[option(internal)]
+    pub encrypted: Option<BTreeMap<String, String>>,
+    /// Whether a refusal makes the module fail. Otherwise it is returned in RV(refusals), unless O(state=imported) and the
+    /// node must not join as it is.
     #[option(internal, default = true)]
     pub fail_on_refuse: bool,
     #[option(like = AUDIT)]
@@ -77,12 +81,18 @@ pub struct Output {
 pub static SPEC: Spec = Spec {
     options: Args::OPTIONS,
     supports_check_mode: true,
-    check_mode_details: &["Lists the disks, and reports what would be changed or refused."],
+    check_mode_details: &[
+        "Lists the disks, and reports what would be changed or refused.",
+        "To read the mount points of a pool that would be imported, opens it read-only for a moment. Nothing is written or mounted.",
+    ],
     examples: EXAMPLES,
     notes: &[
-        "An existing pool is never changed or destroyed. If it differs from O(disks) or O(raid), the module warns.",
-        "A pool that is on the node's disks but not imported is imported. If it was not exported, its label must name this \
-         node as its last host, as it does after a reinstallation.",
+        "The disks of an existing pool are never changed. If they differ from O(disks) or O(raid), the module warns.",
+        "A pool that is on the node's disks is imported if this node used it last, as after a reinstallation, or if it was exported \
+         and is on O(disks). A guest's pool is never imported.",
+        "A dataset that would be mounted over a directory of the system, such as the root of an earlier installation, gets \
+         C(canmount=noauto) during the import.",
+        "If the storage's dataset is encrypted on another node, it must be encrypted on this node too.",
         "A disk counts as empty by the rules of M(sddc.pve.pve_ceph_info).",
         "A new storage holds the disks of VMs and containers, and is thin-provisioned like the installer's C(local-zfs).",
     ],
