@@ -1,6 +1,7 @@
 # Functions that bring the mirror `tank`, on the disks 1 and 2, into the states that the scenario `zfs` tests.
 set -eu
 disk=/dev/disk/by-id/virtio-pve1-disk
+list_mounts='zfs list -H -t filesystem,volume -o name,mountpoint,canmount,mounted -r'
 
 # record NAME [COMMAND...]: saves what the commands print, for the unit tests. By default, those that show a pool's health.
 record() {
@@ -14,7 +15,7 @@ record() {
 record_datasets() {
     sync
     zpool sync
-    record "$1" 'zfs list -H -p -t filesystem,volume,snapshot -o name,written,guid,refreservation,used,available -s createtxg'
+    record "$1" 'zfs list -H -p -t filesystem,volume,snapshot -o name,written,guid,refreservation,used,available -s createtxg -d 2 tank'
 }
 
 write_to_guests() {
@@ -82,12 +83,11 @@ degrade() {
 resilver() {
     dd status=none if=/dev/urandom of=/tank/file bs=1M count=4
     zpool sync
-    echo 1 >/sys/module/zfs/parameters/zfs_scan_suspend_progress
+    pause_resilver
     zpool clear tank
     until zpool status tank | grep -q 'resilver in progress'; do sleep 0.2; done
     record resilvering
-    echo 0 >/sys/module/zfs/parameters/zfs_scan_suspend_progress
-    zpool wait -t resilver tank
+    finish_resilver
 }
 
 # corrupt DISK...: overwrites the first block of /tank/file on these disks, and lets ZFS notice. The data starts 4 MiB into a partition.
@@ -106,9 +106,8 @@ damage() {
     corrupt 1 2
     record damaged
     rm /tank/file
-    zpool scrub -w tank
-    zpool scrub -w tank
     zpool clear tank
+    zpool status tank | grep -q '1 data errors'
 }
 
 # A reservation takes most of the pool, and data takes the rest.
@@ -133,24 +132,114 @@ add_special_disks() {
     zpool remove tank "${disk}3" "${disk}4" "${disk}5"
 }
 
-# Leaves the pool as a reinstallation does: still marked as active, and by a host with another ID.
+unplug() {
+    basename "$(readlink -f "/sys/block/$(basename "$(readlink -f "$disk$1")")/device")" >"/root/device$1"
+    cat "/root/device$1" >/sys/bus/virtio/drivers/virtio_blk/unbind
+}
+
+plug() {
+    cat "/root/device$1" >/sys/bus/virtio/drivers/virtio_blk/bind
+    udevadm wait --timeout=120 "$disk$1-part1"
+}
+
+# without_disk NUMBER: exports the pool, and removes one of its disks.
+without_disk() {
+    zpool export tank
+    unplug "$1"
+    udevadm settle
+}
+
+pause_resilver() { echo 1 >/sys/module/zfs/parameters/zfs_scan_suspend_progress; }
+
+finish_resilver() {
+    echo 0 >/sys/module/zfs/parameters/zfs_scan_suspend_progress
+    zpool wait -t resilver,replace tank
+}
+
+# abandon POOL HOST_ID: leaves a pool as a reinstallation does: still marked as active, and by a host with another ID.
+abandon() {
+    zpool export -F "$1"
+    zgenhostid -f "$2"
+}
+
+lose_log() {
+    zpool add -f tank log "${disk}4"
+    without_disk 4
+    record missing-log 'zpool import' 'zdb -l /dev/vdb1'
+}
+
+record_import_without_log() {
+    record without-log
+    record without-log 'zpool list -H -o altroot,guid tank' "$list_mounts tank"
+}
+
+# The second disk goes missing, and the spare takes over.
+use_spare() {
+    zpool add -f tank spare "${disk}5"
+    without_disk 2
+    record exported-with-spare 'zpool import' 'zdb -l /dev/vdb1'
+    zpool import tank
+    record missing-disk
+    zpool replace tank "${disk}2-part1" "${disk}5"
+    zpool wait -t resilver tank
+    record spare-in-use
+}
+
+# The second disk is replaced by the third, and the node is lost before that has finished.
+abandon_replacement() {
+    pause_resilver
+    zpool replace -f tank "${disk}2-part1" "${disk}3"
+    until zpool status tank | grep -q 'resilver in progress'; do sleep 0.2; done
+    record replacing
+    abandon tank 0x0000000c
+    record foreign-resilvering 'zpool import' 'zdb -l /dev/vdb1'
+}
+
+# Returns to the mirror on the first two disks.
+restore_mirror() {
+    finish_resilver
+    # The event daemon may have released the spare already.
+    zpool detach tank "${disk}5" 2>/dev/null || true
+    zpool remove tank "${disk}5"
+    plug 2
+    zpool labelclear -f "${disk}2-part1"
+    zpool replace -w -f tank "${disk}3" "${disk}2"
+}
+
 forget_pool() {
     zpool export tank
-    record exported 'zpool import'
+    record exported 'zpool import' 'zdb -l /dev/vdb1'
     zgenhostid -f 0x0000000a
     zpool import tank
-    zpool export -F tank
-    zgenhostid -f 0x0000000b
+    abandon tank 0x0000000b
     record foreign 'zpool import' 'zdb -l /dev/vdb1'
+}
+
+# The third disk gets the pool of an earlier installation, with an encrypted dataset.
+abandon_root_pool() {
+    local preview=sddc-pve-preview
+    zpool create -f -R /mnt/old rpool "${disk}3"
+    zfs create rpool/ROOT
+    zfs create -u -o mountpoint=/ rpool/ROOT/pve-1
+    zfs create -u -o mountpoint=/var/lib/vz rpool/var-lib-vz
+    zfs create rpool/data
+    zfs create -V 8M rpool/data/vm-100-disk-0
+    echo passphrase | zfs create -o encryption=on -o keyformat=passphrase rpool/secret
+    touch /mnt/old/rpool/data/kept
+    udevadm settle
+    abandon rpool 0x0000000d
+    record old-root 'zpool import' 'zdb -l /dev/vdd1'
+    zpool import -f -N -R /mnt/sddc-pve -o readonly=on -t rpool "$preview"
+    record old-root "$list_mounts $preview" \
+        "zfs get -H -o name,property,value origin,encryption,keystatus $(zfs list -H -o name -r "$preview" | sort | xargs)"
+    udevadm settle
+    zpool export "$preview"
 }
 
 # Pulls both disks, as a failed controller would.
 suspend() {
-    local number device
-    for number in 1 2; do
-        device=$(basename "$(readlink -f "/sys/block/$(basename "$(readlink -f "$disk$number")")/device")")
-        echo "$device" >/sys/bus/virtio/drivers/virtio_blk/unbind
-    done
+    unplug 1
+    unplug 2
     systemd-run --quiet dd if=/dev/urandom of=/tank/file bs=1M count=1 conv=fsync
     until grep -q SUSPENDED /proc/spl/kstat/zfs/tank/state; do sleep 0.2; done
     record suspended 'cat /proc/spl/kstat/zfs/tank/state'

@@ -35,6 +35,20 @@
     tasks_from: host
   when: __pve_reinstate_plan.has_device
 
+- name: Plan the import of the ZFS pools
+  sddc.pve.pve_zfs: &import
+    pool: "{{ item }}"
+    state: imported
+    encrypted: "{{ __pve_reinstate_plan.encrypted }}"
+    # The node can join without its pool, and its guests then stay stopped.
+    fail_on_refuse: false
+    audit: "{{ pve_audit }}"
+  loop: "{{ __pve_reinstate_plan.pools[__pve_name] | default([]) }}"
+  check_mode: true
+  register: __pve_reinstate_pools
+  changed_when: ansible_check_mode and __pve_reinstate_pools.changed
+  any_errors_fatal: true
+
 - name: Check the replicas of the nodes' guests
   ansible.builtin.include_tasks: replicas.yml
   when: __pve_reinstate_plan.pools.values() | flatten | length > 0 and not __pve_reinstate_plan.is_restored
@@ -63,13 +77,9 @@
   when: __pve_reinstate_plan.joins | length > 0
 
 - name: Import the ZFS pools
-  sddc.pve.pve_zfs:
-    pool: "{{ item }}"
-    state: imported
-    # The node can join without its pool, and its guests then stay stopped.
-    fail_on_refuse: false
-    audit: "{{ pve_audit }}"
-  loop: "{{ __pve_reinstate_plan.pools[__pve_name] | default([]) }}"
+  sddc.pve.pve_zfs: *import
+  loop: "{{ __pve_reinstate_pools.results | selectattr('did') | map(attribute='item') | list }}"
+  when: not ansible_check_mode
   any_errors_fatal: true
 
 - name: Join the nodes

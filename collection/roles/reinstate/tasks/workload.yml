@@ -1,5 +1,13 @@
 ---
 # Runs after main.yml, once the nodes are members again.
+- name: Resume the replication to the nodes
+  sddc.pve.pve_reinstate:
+    cluster_name: "{{ cluster_name }}"
+    step: replicate
+    names: "{{ __pve_reinstate_plan.pools | list }}"
+    held: "{{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_guest_hold.is_held') | dict2items | selectattr('value') | map(attribute='key') }}"
+  when: __pve_reinstate_plan.pools.values() | flatten | length > 0
+
 - name: Restore the Ceph daemons
   sddc.pve.pve_ceph:
     cluster_name: "{{ cluster_name }}"
@@ -18,7 +26,9 @@
   delegate_to: "{{ __pve_best_member }}"
   when: "[pve_failover_guests] | flatten | length > 0 and not __pve_reinstate_plan.is_restored"
   run_once: true
-  any_errors_fatal: true
+  register: __pve_reinstate_failover
+  # The other guests, HA and the scheduler do not depend on this. The last task fails instead.
+  ignore_errors: true # noqa: ignore-errors
 
 - name: Start the guests whose disks are available
   sddc.pve.pve_start:
@@ -32,9 +42,11 @@
     msg: "{{ __pve_started.msg | default('guests in a restored cluster stay stopped until you run sddc.pve.start') }}"
   when: __pve_guest_hold.root_keys is defined
 
-- name: Resume the replication to the nodes
-  sddc.pve.pve_reinstate:
-    cluster_name: "{{ cluster_name }}"
-    step: replicate
-    names: "{{ __pve_reinstate_plan.joins | list }}"
-  when: __pve_reinstate_plan.joins | length > 0 and __pve_reinstate_plan.pools.values() | flatten | length > 0
+- name: Stop if a guest was not started from its replica
+  ansible.builtin.fail:
+    msg: >-
+      the nodes are members again, and their other guests were handled as shown above, but starting guests from their replicas
+      has failed: {{ __pve_reinstate_failover.msg }}
+  when: __pve_reinstate_failover is failed
+  run_once: true
+  any_errors_fatal: true

@@ -2,13 +2,14 @@
 
 pub mod spec;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
 use formats::corosync_conf::CorosyncConf;
 use formats::inventory::DesiredNode;
+use formats::storages::{Storage, Storages};
 use host::{Deadline, Node};
 use membership::credential::authorized_keys;
 use membership::leave::presence::KnownAddresses;
@@ -16,10 +17,10 @@ use membership::revoked_keys;
 use module_support::audit::Entry;
 use module_support::steps::{Steps, WorkResult};
 use observe::gather::gather;
-use observe::replicas;
+use observe::replicas::{self, Replica};
 use operation::cluster_lock::ClusterLock;
 use servicing::outage::{Hold, failback, hold_services, restored};
-use tools::{apt, names, root_access, ssh_keys};
+use tools::{apt, names, root_access, ssh_keys, zfs_encryption};
 
 use crate::reinstate::{self, Request};
 use crate::{keys, subscription};
@@ -42,7 +43,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             Step::Hold => hold(node, check_mode),
             Step::Failback => hold_failback(node, &args.names, check_mode, steps),
             Step::Revoke => revoke(node, &args, check_mode, steps),
-            Step::Replicate => replicate(node, &args.names, check_mode),
+            Step::Replicate => replicate(node, &args, check_mode, steps),
         })
     })
 }
@@ -132,7 +133,9 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
         let pools = storages.used_by(name).filter_map(|storage| storage.zfs_pool()?.split('/').next());
         pools.map(str::to_owned).collect()
     };
+    let joining: Vec<&str> = joins.iter().map(|join| join.name.as_str()).filter(|_| !is_restored).collect();
     let plan = spec::Plan {
+        encrypted: encrypted_datasets(node, &storages, &joining, &mut steps.warnings),
         pools: args.names.iter().map(|name| (name.clone(), pools_of(name))).collect(),
         joins: joins.into_iter().map(|join| (join.name.clone(), join)).collect(),
         ceph: releases,
@@ -140,7 +143,26 @@ fn plan(node: &Node, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
         is_restored,
         known_keys: keys::stale_keys(node, &[&args.names[..], &args.gone].concat(), &[])?,
     };
-    Ok(Outcome::unchanged(lines.join("; ")).returning(Output { plan: Some(plan), root_keys: None }))
+    Ok(Outcome::unchanged(lines.join("; ")).returning(Output { plan: Some(plan), ..Output::default() }))
+}
+
+/// Returns the datasets of the joining nodes' storages that another member encrypts, each with that member.
+fn encrypted_datasets(
+    node: &Node,
+    storages: &Storages,
+    joining: &[&str],
+    warnings: &mut Vec<String>,
+) -> BTreeMap<String, String> {
+    let datasets: BTreeSet<&str> =
+        joining.iter().flat_map(|name| storages.used_by(name)).filter_map(Storage::zfs_pool).collect();
+    let mut encrypted = BTreeMap::new();
+    for dataset in datasets {
+        match zfs_encryption::encrypted_on(node, storages, dataset, joining) {
+            Ok(member) => encrypted.extend(member.map(|member| (dataset.to_owned(), member))),
+            Err(error) => warnings.push(format!("{error:#}")),
+        }
+    }
+    encrypted
 }
 
 /// Returns the Ceph daemons that a node had and the Ceph release of the monitors, or `None` if the node had no daemons.
@@ -164,6 +186,7 @@ fn hold(node: &Node, check_mode: bool) -> WorkResult<Output> {
     let is_new = is_standalone || !keys::stale_keys(node, &own_names, &current_keys)?.is_empty();
     let hold = Hold::active(node)?;
     let needs_hold = is_new && !hold.awaits_user;
+    let is_held = is_new || hold.awaits_user;
     if needs_hold && !check_mode {
         Hold { awaits_user: true, ..hold }.activate(node)?;
     }
@@ -175,7 +198,8 @@ fn hold(node: &Node, check_mode: bool) -> WorkResult<Output> {
     } else {
         "this node has already been reinstated"
     };
-    Ok(Outcome::new(needs_hold, msg).returning(Output { plan: None, root_keys: Some(current_keys) }))
+    let output = Output { plan: None, root_keys: Some(current_keys), is_held: Some(is_held) };
+    Ok(Outcome::new(needs_hold, msg).returning(output))
 }
 
 /// Disables failback for the HA resources that would move to these nodes. Does nothing without quorum, because in that
@@ -207,26 +231,24 @@ fn hold_failback(node: &Node, names: &[String], check_mode: bool, steps: &mut St
 
 /// Schedules this node's jobs to the reinstalled nodes. A job that did not run in the meantime still counts as successful,
 /// although its replica may be gone.
-fn replicate(node: &Node, names: &[String], check_mode: bool) -> WorkResult<Output> {
+fn replicate(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {
     let own_name = names::own_name(node)?;
-    let mut jobs = replicas::local(node, &own_name)?;
-    jobs.retain(|replica| {
-        names.contains(&replica.job.target) && !replica.is_running && replica.state.last_try > 0
-    });
-    if jobs.is_empty() {
-        return Ok(Outcome::unchanged("no replication job needs to be scheduled"));
+    let is_due = |Replica { job, state, is_running }: &Replica| {
+        let has_failed = args.names.contains(&job.target) && state.fail_count > 0;
+        (args.held.contains(&job.target) || has_failed) && !is_running && state.last_try > 0
+    };
+    let mut scheduled = Vec::new();
+    for Replica { job, .. } in replicas::local(node, &own_name)?.into_iter().filter(is_due) {
+        // The job also runs on its schedule, so a failure must not keep the guests stopped.
+        match if check_mode { Ok(()) } else { replicas::schedule_now(node, &own_name, &job) } {
+            Ok(()) => scheduled.push(job.id),
+            Err(error) => steps.warnings.push(format!("{error:#}")),
+        }
     }
-    let (mut scheduled, mut busy) = (Vec::new(), Vec::new());
-    for replica in &jobs {
-        let is_scheduled = check_mode || replicas::schedule_now(node, &own_name, &replica.job)?;
-        if is_scheduled { &mut scheduled } else { &mut busy }.push(replica.job.id.as_str());
+    if scheduled.is_empty() {
+        return Ok(Outcome::unchanged("no replication job was scheduled"));
     }
-    let outcomes =
-        [("within a minute", scheduled), ("at its next regular run, because the guest is busy,", busy)];
-    let lines = outcomes.iter().filter(|(_, ids)| !ids.is_empty());
-    let lines: Vec<String> =
-        lines.map(|(when, ids)| format!("replication resumes {when} for {}", ids.join(", "))).collect();
-    Ok(Outcome::changed(lines.join("; ")))
+    Ok(Outcome::changed(format!("replication resumes within a minute for {}", scheduled.join(", "))))
 }
 
 fn revoke(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> WorkResult<Output> {

@@ -29,6 +29,10 @@ pub struct Args {
     /// The names of the reinstalled members.
     #[option(default = [])]
     pub names: Vec<String>,
+    /// Those of O(names) that reported RV(is_held), for O(step=replicate). Of the jobs to the others, only the failed ones are
+    /// scheduled.
+    #[option(default = [])]
+    pub held: Vec<String>,
     /// The names of former members that are permanently lost. Their keys are revoked too.
     #[option(default = [])]
     pub gone: Vec<String>,
@@ -59,7 +63,7 @@ pub enum Step {
 }
 
 /// The module's result.
-#[derive(Returns)]
+#[derive(Default, Returns)]
 #[result(shared = Timing)]
 pub struct Output {
     #[result(flatten, returned = "with O(step=plan)")]
@@ -67,6 +71,9 @@ pub struct Output {
     /// The public keys of root on this node.
     #[result(returned = "with O(step=hold)")]
     pub root_keys: Option<Vec<String>>,
+    /// Whether this node's guests are prevented from starting, by this run or by an earlier one that did not finish.
+    #[result(returned = "with O(step=hold)")]
+    pub is_held: Option<bool>,
 }
 
 /// The result of the step `plan`.
@@ -78,6 +85,8 @@ pub struct Plan {
     pub ceph: BTreeMap<String, &'static str>,
     /// The ZFS pools of the storages that each node should have, by node name.
     pub pools: BTreeMap<String, BTreeSet<String>>,
+    /// The datasets of those storages that are encrypted on another member, each with such a member.
+    pub encrypted: BTreeMap<String, String>,
     /// Whether the cluster has a quorum device.
     pub has_device: bool,
     /// Whether the cluster was restored from an archive and its guests have not been started since.
