@@ -233,3 +233,34 @@ fn subscription_is_mentioned_only_if_the_cluster_has_one() {
     fake.write("/etc/subscription", "pve1c-0123456789\n");
     assert!(warnings().contains("the subscription of pve2 is not restored"));
 }
+
+#[test]
+fn jobs_are_scheduled_while_their_target_is_held_and_later_if_they_have_failed() {
+    for (held, fail_count, is_scheduled) in
+        [(json!(["pve2"]), 0, true), (json!([]), 1, true), (json!([]), 0, false)]
+    {
+        let fake = member();
+        fake.machine().put_guest(100, "qemu", "pve1", "");
+        fake.write(formats::replication::JOBS, "local: 100-0\n\ttarget pve2\n");
+        let states = json!({"100": {"local/pve2": {"last_try": 5, "fail_count": fail_count}}});
+        fake.write(formats::replication::STATES, states.to_string());
+        let args = json!({"step": "replicate", "names": ["pve2"], "held": held});
+        fake.answer("pvesr schedule-now 100-0", 0, "");
+        assert_eq!(run_step(&fake, args.clone())["changed"], is_scheduled);
+        fake.answer("pvesr schedule-now 100-0", 2, "");
+        let result = run_step(&fake, args);
+        assert_eq!((result.contains_key("failed"), result.contains_key("warnings")), (false, is_scheduled));
+    }
+}
+
+#[test]
+fn plan_names_the_datasets_that_another_member_encrypts() {
+    let fake = member();
+    fake.machine().online = Some(["pve1", "pve3"].into_iter().map(str::to_owned).collect());
+    fake.machine().start("pve-cluster.service");
+    fake.write("/etc/pve/storage.cfg", "zfspool: own\n\tpool rpool/data\n\nzfspool: tank\n\tpool tank\n");
+    fake::zfs::answer_properties(&fake, &[["pve1", "rpool/data", "encryption", "aes-256-gcm"]]);
+    let nodes = [inventory_entry(&fake), inventory_entry(&fresh_node(2))];
+    let plan = run_step(&fake, json!({"step": "plan", "names": ["pve2"], "nodes": nodes}));
+    assert_eq!(plan["encrypted"], json!({"rpool/data": "pve1"}), "{plan:?}");
+}

@@ -150,6 +150,62 @@ mod tests {
 
     use super::*;
 
+    fn unmet_lines(fake: &Fake) -> Vec<String> {
+        let subject = Subject { pools: &zpool::health(&fake.node()).unwrap(), location: String::new() };
+        let findings = Selection::default().run(CHECKS, &subject);
+        findings.iter().filter(|finding| finding.is_unmet()).map(Finding::line).collect()
+    }
+
+    #[test]
+    fn the_remedy_suits_the_state() {
+        for (state, problem, remedy) in [
+            (
+                "missing-disk",
+                "DEGRADED: /dev/disk/by-id/virtio-pve1-disk2-part1 (ID ",
+                "(reconnect or replace the disk",
+            ),
+            (
+                "spare-in-use",
+                "is using the spare /dev/disk/by-id/virtio-pve1-disk5-part1",
+                "\"zpool detach tank ",
+            ),
+            ("replacing", "disk2-part1 (ID ", "(wait until the resilver has finished"),
+            ("without-log", "disk4-part1 (ID ", "\"zpool remove tank "),
+            ("damaged", "1 data errors", "\"zpool scrub -w tank && zpool clear tank\""),
+            ("repaired", "checksum errors", "and then run \"zpool clear tank\""),
+        ] {
+            let fake = Fake::standalone("pve1", "10.88.0.11");
+            fake::zfs::replay(&fake, state);
+            let line = &unmet_lines(&fake)[0];
+            assert!(line.contains(problem) && line.contains(remedy), "{state}: {line}");
+        }
+    }
+
+    #[test]
+    fn a_spare_beside_a_disk_that_works_again_is_a_warning() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake::zfs::replay(&fake, "spare-in-use");
+        let status = fake::zfs::output("spare-in-use", "zpool status");
+        fake.answer("zpool status -P", 0, &status.replace("DEGRADED", "ONLINE").replace("UNAVAIL", "ONLINE"));
+        let line = &unmet_lines(&fake)[0];
+        assert!(line.starts_with("[WARNING zfs-pools] ZFS pool tank is using the spare "), "{line}");
+        assert!(line.contains("\"zpool detach tank /dev/disk/by-id/virtio-pve1-disk5-part1\""), "{line}");
+    }
+
+    #[test]
+    fn a_node_with_a_zfs_storage_is_inspected_even_if_the_kernel_reports_nothing() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let facts = observe::gather::gather(&fake.node(), std::time::Duration::from_secs(1));
+        fake.answer("zpool status -P", 1, "The ZFS modules cannot be auto-loaded.");
+        assert!(pools(&fake.node(), &facts).unwrap().is_empty());
+        fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n");
+        let finding = unreadable("", &pools(&fake.node(), &facts).unwrap_err()).unwrap().line();
+        assert!(
+            finding.contains("/proc/spl/kstat/zfs is missing") && finding.contains("auto-loaded"),
+            "{finding}"
+        );
+    }
+
     #[test]
     fn each_recorded_fault_has_its_own_finding() {
         for (state, expected) in [
@@ -172,11 +228,7 @@ mod tests {
         ] {
             let fake = Fake::standalone("pve1", "10.88.0.11");
             fake::zfs::replay(&fake, state);
-            let subject =
-                Subject { pools: &tools::zpool::health(&fake.node()).unwrap(), location: String::new() };
-            let findings = Selection::default().run(CHECKS, &subject);
-            let lines =
-                Vec::from_iter(findings.iter().filter(|finding| finding.is_unmet()).map(Finding::line));
+            let lines = unmet_lines(&fake);
             assert_eq!(lines.len(), expected.len(), "{state}: {lines:?}");
             assert!(
                 lines.iter().zip(expected).all(|(line, start)| line.starts_with(start)),

@@ -240,8 +240,11 @@ fn replicate(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> W
     let mut scheduled = Vec::new();
     for Replica { job, .. } in replicas::local(node, &own_name)?.into_iter().filter(is_due) {
         // The job also runs on its schedule, so a failure must not keep the guests stopped.
-        match if check_mode { Ok(()) } else { replicas::schedule_now(node, &own_name, &job) } {
-            Ok(()) => scheduled.push(job.id),
+        match if check_mode { Ok(true) } else { replicas::schedule_now(node, &own_name, &job) } {
+            Ok(true) => scheduled.push(job.id),
+            Ok(false) => steps
+                .warnings
+                .push(format!("replication job {} keeps its schedule, because its guest is busy", job.id)),
             Err(error) => steps.warnings.push(format!("{error:#}")),
         }
     }

@@ -11,6 +11,9 @@ use serde_json::{Map, json};
 
 use super::*;
 
+mod encryption;
+mod import;
+
 const STORAGES: &str = "/etc/pve/storage.cfg";
 const SIZE: u64 = 1 << 20;
 
@@ -20,7 +23,11 @@ fn disk(number: u8) -> String {
 
 /// Returns a node without an imported pool. `zpool import` prints the recording `importable`, if one is given.
 fn node_with(importable: Option<&str>) -> Fake {
-    let fake = Fake::standalone("pve1", "10.88.0.11");
+    with_zfs(Fake::standalone("pve1", "10.88.0.11"), importable)
+}
+
+/// The file `/pool` holds the status of the imported pool, and `/datasets` the list of its datasets.
+fn with_zfs(fake: Fake, importable: Option<&str>) -> Fake {
     fs::create_dir_all(fake.path("/dev/disk/by-id")).unwrap();
     let mut entries = Vec::new();
     for (number, name) in (1..).zip(["vdb", "vdc", "vdd"]) {
@@ -37,20 +44,29 @@ fn node_with(importable: Option<&str>) -> Fake {
         &json!(entries).to_string(),
     );
     fake.answer("zpool import", 0, "");
-    fake.answer("zdb -l /dev/vdb", 2, "failed to unpack label 0\n");
-    importable.into_iter().for_each(|name| fake::zfs::replay(&fake, name));
     fake.on(|machine, cmd| {
         let args = Vec::from_iter(cmd.args.iter().map(String::as_str));
         let value = |key: &str| args[args.iter().position(|arg| *arg == key).unwrap() + 1];
         let mut output = Output { code: Some(0), ..Output::default() };
         match (cmd.program.as_str(), &args[..]) {
-            ("zpool", ["status", "-P"]) => output.stdout = machine.read("/pool"),
-            ("zpool", ["import", _, ..]) | ("env", [_, "pvesh", "create", "/nodes/pve1/disks/zfs", ..]) => {
-                machine.write("/pool", fake::zfs::output("healthy", "zpool status"));
+            ("zdb", _)
+            | ("zpool", ["export", _] | ["import", .., "sddc-pve-preview"])
+            | ("zfs", ["set", ..]) => {}
+            ("zpool", ["status", "-P", name])
+                if machine.read("/pool").contains(&format!("pool: {name}\n")) =>
+            {
+                output.stdout = machine.read("/pool");
             }
-            ("zfs", ["create", "-p", name]) => machine.write(&format!("/datasets/{name}"), ""),
-            ("zfs", ["list", .., name]) if machine.path(&format!("/datasets/{name}")).exists() => {}
-            ("zfs", _) => (output.code, output.stderr) = (Some(1), "dataset does not exist".to_owned()),
+            ("zpool", ["status", ..]) => (output.code, output.stderr) = (Some(1), "no such pool".to_owned()),
+            ("zpool", ["list", ..]) => output.stdout = "-\t1\n".to_owned(),
+            ("zpool", ["import", _, ..]) | ("env", [_, "pvesh", "create", "/nodes/pve1/disks/zfs", ..]) => {
+                let name = if machine.path("/is-rpool").exists() { "rpool" } else { "tank" };
+                machine.write("/pool", healthy(name));
+            }
+            ("zfs", ["create", "-p", name]) => {
+                machine.write("/datasets", machine.read("/datasets") + &mounted(name))
+            }
+            ("zfs", ["list", .., name]) => output.stdout = mounted(name) + &machine.read("/datasets"),
             ("env", [_, "pvesh", "create", "/storage", ..]) => {
                 let text = format!(
                     "zfspool: {}\n\tpool {}\n\tnodes {}\n",
@@ -70,7 +86,18 @@ fn node_with(importable: Option<&str>) -> Fake {
         }
         Some(Ok(output))
     });
+    fake::zfs::answer_properties(&fake, &[]);
+    importable.into_iter().for_each(|name| fake::zfs::replay(&fake, name));
     fake
+}
+
+fn healthy(pool: &str) -> String {
+    fake::zfs::output("healthy", "zpool status").replace("tank", pool)
+}
+
+/// Returns the line with which `zfs list` describes a mounted dataset.
+fn mounted(dataset: &str) -> String {
+    format!("{dataset}\t/{dataset}\ton\tyes\n")
 }
 
 fn call(fake: &Fake, args: Value, check_mode: bool) -> Map<String, Value> {
@@ -176,7 +203,7 @@ fn unsafe_requests_are_refused() {
 #[test]
 fn an_existing_pool_is_adopted_with_its_storage_and_differences_are_reported() {
     let fake = node_with(None);
-    fake.write("/pool", fake::zfs::output("healthy", "zpool status"));
+    fake.write("/pool", healthy("tank"));
     fake.write(STORAGES, "zfspool: guests\n\tpool tank/guests\n\tnodes pve2\n");
     let result = call(&fake, json!({"disks": [disk(1), disk(3)], "raid": "raidz"}), false);
     assert_eq!(result["did"], json!(["create dataset tank/guests", "add pve1 to storage guests"]));
@@ -193,27 +220,28 @@ fn an_existing_pool_is_adopted_with_its_storage_and_differences_are_reported() {
 #[test]
 fn the_installers_pool_keeps_guests_in_its_data_dataset() {
     let fake = node_with(None);
-    fake.write("/pool", fake::zfs::output("healthy", "zpool status").replace("tank", "rpool"));
-    fake.write("/datasets/rpool/data", "");
+    fake.write("/pool", healthy("rpool"));
+    fake.write("/datasets", mounted("rpool/data"));
     call(&fake, json!({"pool": "rpool", "storage": "local-zfs"}), false);
     assert!(fake.machine().read(STORAGES).contains("zfspool: local-zfs\n\tpool rpool/data\n"));
 }
 
 #[test]
-fn a_pool_on_the_disks_is_imported_and_forced_only_if_this_node_used_it_last() {
-    for (recording, forced_imports) in [("exported", 0), ("foreign", 1)] {
-        let fake = node_with(Some(recording));
-        assert_refused(&fake, json!({"disks": [disk(3)]}), "there already is a pool tank on other disks");
-        assert_eq!(
-            call(&fake, json!({"state": "imported"}), false)["did"],
-            json!(["import the existing pool tank"])
-        );
-        assert_eq!(
-            (count_calls(&fake, "zpool import -f "), count_calls(&fake, "pvesh create")),
-            (forced_imports, 0)
-        );
+fn an_existing_pool_may_have_a_name_that_no_storage_can_have() {
+    for name in ["z", "tank_"] {
+        let fake = node_with(None);
+        fake.write("/pool", healthy(name));
+        assert_eq!(call(&fake, json!({"pool": name, "state": "imported"}), false)["has_pool"], true);
+        assert_refused(&fake, json!({"pool": name}), "set pve_zfs_storage to another ID");
+        let result = call(&fake, json!({"pool": name, "storage": "guests"}), false);
+        assert_eq!(result["did"], json!(["add pve1 to the new storage guests"]));
     }
-    let fake = node_with(Some("foreign"));
-    fake.answer("zdb -l /dev/vdb1", 0, &fake::zfs::output("foreign", "zdb").replace("'pve1'", "'pve2'"));
-    assert_refused(&fake, mirror(), "last used by the host \"pve2\"");
+}
+
+#[test]
+fn another_pool_that_is_suspended_is_no_obstacle() {
+    let fake = node_with(None);
+    fake.write("/proc/spl/kstat/zfs/usb/state", "SUSPENDED\n");
+    assert_eq!(call(&fake, mirror(), false)["changed"], true);
+    assert_refused(&fake, json!({"pool": "usb"}), "ZFS pool usb is suspended");
 }
