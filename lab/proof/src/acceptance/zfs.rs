@@ -3,7 +3,7 @@
 
 use std::{env, fs};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Scenario;
@@ -17,12 +17,23 @@ use lab_nodes::image::Kind;
 
 pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "zfs",
-    description: "zfs.yml creates and imports a real pool, and check.yml reports it when it is degraded, full or suspended",
+    description: "zfs.yml creates and imports real pools, and check.yml reports one that is degraded, damaged, full or suspended",
     run: pool,
 }];
 
 /// The directory of the recordings.
 const RECORDINGS: &str = "modules/base/fake/zfs";
+const GUEST: &str = "/etc/pve/qemu-server/100.conf";
+
+/// Returns the command with this beginning that a playbook has quoted. Ansible may have escaped the quotes.
+fn advised(output: &str, start: &str) -> Result<String> {
+    let text = output.split_whitespace().collect::<Vec<_>>().join(" ");
+    let command = text.split('"').find(|part| part.starts_with(start));
+    Ok(command
+        .with_context(|| format!("{start:?} is not advised: {output}"))?
+        .trim_end_matches('\\')
+        .to_owned())
+}
 
 fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     let node = Node::first(1)[0];
@@ -67,12 +78,42 @@ fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
 
     stage("replicate; degrade")?;
     ensure_failed(&play("check.yml", "degraded", &none).run()?, &["ZFS pool tank is DEGRADED", "disk2"])?;
-    stage("resilver; damage; fill")?;
+    stage("resilver; damage")?;
+    let damaged = play("check.yml", "damaged", &none).run()?;
+    ensure_failed(&damaged, &["1 data errors"])?;
+    machine.sh(&advised(&damaged.output, "zpool scrub")?)?;
+    machine.sh("zpool status -x | grep -q 'all pools are healthy'")?;
+    stage("fill")?;
     ensure_failed(&play("check.yml", "full", &none).run()?, &["% full"])?;
 
     stage("add_special_disks; forget_pool")?;
+    machine.sh(&format!("echo 'scsi0: {}' >{GUEST}", disk(node, 1)))?;
+    ensure_failed(&play("zfs.yml", "of-guest", &desired).run()?, &["belongs to guest 100"])?;
+    machine.sh(&format!("rm {GUEST} && zpool import -f tank"))?;
+
+    stage("lose_log")?;
+    let without_log = play("zfs.yml", "without-log", &desired).run()?;
+    ensure_failed(&without_log, &["pool tank lacks a device"])?;
+    machine.sh(&advised(&without_log.output, "zpool import -f -m")?)?;
+    stage("record_import_without_log")?;
+    play("zfs.yml", "finish-import", &desired).succeed()?;
+    machine.sh("test -s /tank/subvol-101-disk-0/file8")?;
+    machine.sh(&advised(&play("check.yml", "missing-log", &none).run()?.output, "zpool remove")?)?;
+
+    stage("plug 4; use_spare")?;
+    ensure_failed(&play("check.yml", "spare", &none).run()?, &["disk2-part1 (ID ", "is using the spare"])?;
+    stage("abandon_replacement")?;
     play("zfs.yml", "import", &desired).succeed()?;
     machine.sh("test -s /tank/subvol-101-disk-0/file8")?;
+
+    stage("restore_mirror; abandon_root_pool")?;
+    let (root_pool, label) = (json!({"pve_zfs_pool": "rpool"}), "zdb -lu /dev/vdd1");
+    let before = machine.sh(label)?;
+    let preview = play("zfs.yml", "preview-old-root", &root_pool).args(["--check"]).succeed()?.output;
+    ensure!(preview.contains("rpool/ROOT/pve-1 would cover /"), "{preview}");
+    ensure_eq("the pool's label and transactions after the preview", &before, &machine.sh(label)?)?;
+    play("zfs.yml", "old-root", &root_pool).succeed()?;
+    machine.sh("zfs mount -a && test -e /rpool/data/kept && ! grep -E '^rpool/(ROOT/|var)' /proc/mounts")?;
     typed_by(ctx, "zfs", |command| machine.sh(command))?;
 
     stage("suspend")?;
