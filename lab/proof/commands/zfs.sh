@@ -8,6 +8,8 @@ typed 'zfs rename {} {}' {}=tank/subvol-900-disk-0 {}=tank/old-subvol-900-disk-0
 echo passphrase >/root/typed.key
 zfs create -u -o encryption=on -o keyformat=passphrase -o keylocation=file:///root/typed.key tank/typed; zfs unload-key tank/typed
 typed 'zfs load-key -a'; [ "$(zfs get -H -o value keystatus tank/typed)" = available ]; zfs destroy tank/typed
+sleep 60 | zfs recv tank/stalled & receiver=$!
+typed 'kill {}' {}=$receiver; await "! grep -qa recv /proc/$receiver/cmdline"
 zfs create tank/rolled; zfs snapshot tank/rolled@first; zfs snapshot tank/rolled@second
 typed 'zfs rollback -r {}@{}' {}=tank/rolled {}=first; [ "$(zfs list -H -r -t snapshot tank/rolled | wc -l)" = 1 ]; zfs destroy -r tank/rolled
 zpool export tank

@@ -3,6 +3,7 @@
 
 pub(crate) mod choice;
 mod runs;
+mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
@@ -52,7 +53,9 @@ pub(crate) fn stranded_guests(node: &Node, lost: &str, is_online: bool) -> anyho
     let configs = configs.collect::<anyhow::Result<Vec<GuestConfig>>>()?;
     let copies = comparisons.values().flat_map(|comparison| &comparison.copies);
     let targets: BTreeSet<&String> = copies.filter(|(_, copy)| copy.is_ok()).map(|(name, _)| name).collect();
+    let mut transfers = BTreeMap::new();
     for target in targets {
+        transfers.insert(target.clone(), transfers::on_member(node, target)?);
         capabilities.capacities.insert(target.clone(), other_member::capacity_for(node, target, &configs)?);
     }
     let mut stranded = Vec::new();
@@ -67,6 +70,7 @@ pub(crate) fn stranded_guests(node: &Node, lost: &str, is_online: bool) -> anyho
             guest: hosted,
             comparison: &comparison,
             capabilities: &capabilities,
+            transfers: &transfers,
             is_node_online: is_online,
             config_changed_at: changed_at(node, &config_path)?,
             jobs_changed_at: changed_at(node, JOBS)?,

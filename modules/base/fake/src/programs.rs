@@ -42,6 +42,7 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Result<Output, RunError> 
         ("perl", ["-MPVE::Storage", "-e", _, "--", _, ids @ ..]) => {
             Ok(success(ids.iter().map(|id| format!("{id} active 107374182400 96636764160\n")).collect()))
         }
+        ("ps", ["-eww", ..]) | ("ssh", [.., "ps", "-eww", _, _]) => Ok(success(String::new())),
         ("df", ["--portability", ..]) => Ok(success(DF.to_owned())),
         ("find", [paths @ .., "-maxdepth", "1", "-mindepth", "1", "-not", "-type", "d", "-print"]) => {
             Ok(success(files(machine, paths)))

@@ -1,7 +1,7 @@
 //! Decides from which replica a guest may start, and explains why the others fall short. It performs no I/O.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use formats::dates::{format_duration, format_utc};
 use ha::eligibility::{HostedGuest, NodeCapabilities};
@@ -10,12 +10,15 @@ use servicing::outage::replicas::Comparison;
 use tools::zfs::{self, Datasets};
 
 use super::runs::{self, Disk};
+use super::transfers::Transfers;
 
 /// What the remaining members know about a guest of the lost node. Times are Unix times.
 pub(super) struct Evidence<'a> {
     pub(super) guest: HostedGuest<'a>,
     pub(super) comparison: &'a Comparison,
     pub(super) capabilities: &'a NodeCapabilities,
+    /// What each node with a replica is still receiving.
+    pub(super) transfers: &'a BTreeMap<String, Transfers>,
     /// Whether the guest's node is a member again, after a reinstallation.
     pub(super) is_node_online: bool,
     pub(super) config_path: &'a str,
@@ -158,7 +161,7 @@ impl Evidence<'_> {
             node: node.to_owned(),
             time,
             age: format!("{} old", format_duration(self.now.saturating_sub(time))),
-            obstacles: self.obstacles(node, absent),
+            obstacles: self.obstacles(node, copy, absent),
             shortfalls,
             notes,
             overwriting_jobs: self.overwriting_jobs(node),
@@ -192,7 +195,7 @@ impl Evidence<'_> {
         (!names.is_empty()).then(|| format!("it lacks {names}, which is unused or belongs to a snapshot"))
     }
 
-    fn obstacles(&self, node: &str, mut missing: Vec<String>) -> Vec<String> {
+    fn obstacles(&self, node: &str, copy: &Datasets, mut missing: Vec<String>) -> Vec<String> {
         let path = self.config_path;
         missing.extend(self.capabilities.missing_for_recovery(self.guest, node));
         let mut obstacles = Vec::new();
@@ -201,6 +204,14 @@ impl Evidence<'_> {
                 "{node} lacks {}. To start the guest without that, delete the lines that refer to it from {path}",
                 missing.join(", ")
             ));
+        }
+        for (dataset, pid) in self.transfers.get(node).into_iter().flatten() {
+            if copy.contains_key(dataset) {
+                obstacles.push(format!(
+                    "An interrupted run is still receiving {dataset}, and would later roll it back: run \"kill {pid}\" on \
+                     {node}, and try again"
+                ));
+            }
         }
         if let Some(lock) = &self.guest.config.lock {
             let lines = if lock == "suspended" { "lines \"lock\" and \"vmstate\"" } else { "line \"lock\"" };
@@ -239,9 +250,8 @@ impl Evidence<'_> {
             Ok(other) => {
                 let (dataset, _) = other.iter().find(|(dataset, theirs)| {
                     copy.get(*dataset).is_none_or(|ours| {
-                        // A later run has less data than an earlier one if the guest was rolled back in between.
-                        let is_later = theirs.replicated_at() > ours.replicated_at();
-                        theirs.has_data_missing_from(ours) || (is_later && ours.has_data_missing_from(theirs))
+                        // A later run can have less data, if the guest was rolled back in between.
+                        theirs.has_data_missing_from(ours) || theirs.replicated_at() > ours.replicated_at()
                     })
                 })?;
                 Some(format!("{name} has a state of {dataset} that this replica lacks"))

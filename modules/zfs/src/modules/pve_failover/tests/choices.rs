@@ -130,6 +130,19 @@ fn a_name_does_not_make_up_for_what_the_node_lacks() {
 }
 
 #[test]
+fn a_replica_that_is_still_being_received_is_refused() {
+    let fake = with_disks(CONFIG, &[], &[OLD]);
+    fake.on(|_, cmd| {
+        let stdout = "  70 zfs recv -F -- tank/vm-101-disk-0\n  71 zfs recv -F -x encryption -- tank/vm-100-disk-0\n  \
+                      72 zfs list tank/vm-100-disk-0\n";
+        let output = Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() };
+        cmd.line().contains("ps -eww").then_some(Ok(output))
+    });
+    let text = refusal(&fake, "100@pve2");
+    assert!(text.contains("run \"kill 71\" on pve2") && text.matches("kill").count() == 1, "{text}");
+}
+
+#[test]
 fn entries_that_name_no_replica_are_refused() {
     let fake = with_disks(CONFIG, &[], &[OLD]);
     assert_says(&refusal(&fake, "100@pve1"), &["no replica of VM 100 was found on pve1", "replica on pve2"]);
