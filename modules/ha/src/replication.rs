@@ -196,7 +196,8 @@ impl Planner<'_> {
         {
             let remedy = self.replicate_template(vmid, target);
             return Ok(format!(
-                "it would fail, because the guest is a linked clone and {target} lacks {template}: {remedy}, and run this again                  when \"pvesr status\" on the template's node shows a time under LastSync"
+                "it would fail, because the guest is a linked clone and {target} lacks {template}: {remedy}, and run this again \
+                 when \"pvesr status\" on the template's node shows a time under LastSync"
             ));
         }
         let [on_target] = self.members.datasets([target])?;

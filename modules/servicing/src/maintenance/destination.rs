@@ -237,7 +237,7 @@ fn ha_targets<'a>(
         let detour =
             way_around(candidate, rules, request, other_nodes, budget, name).filter(|_| is_only_reason);
         Some(match detour {
-            Some(detour) => format!("HA may move it to {name}: {detour}. As for {name}: {reason}"),
+            Some(detour) => format!("HA may move it to {name}: {detour}. Otherwise, {reason}"),
             None => reason,
         })
     });
