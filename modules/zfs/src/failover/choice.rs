@@ -10,7 +10,7 @@ use servicing::outage::replicas::Comparison;
 use tools::zfs::{self, Datasets};
 
 use super::runs::{self, Disk};
-use super::transfers::Transfers;
+use super::transfers::Transfer;
 
 /// What the remaining members know about a guest of the lost node. Times are Unix times.
 pub(super) struct Evidence<'a> {
@@ -18,7 +18,7 @@ pub(super) struct Evidence<'a> {
     pub(super) comparison: &'a Comparison,
     pub(super) capabilities: &'a NodeCapabilities,
     /// What each node with a replica is still receiving.
-    pub(super) transfers: &'a BTreeMap<String, Transfers>,
+    pub(super) transfers: &'a BTreeMap<String, Vec<Transfer>>,
     /// Whether the guest's node is a member again, after a reinstallation.
     pub(super) is_node_online: bool,
     pub(super) config_path: &'a str,
@@ -205,10 +205,11 @@ impl Evidence<'_> {
                 missing.join(", ")
             ));
         }
-        for (dataset, pid) in self.transfers.get(node).into_iter().flatten() {
-            if copy.contains_key(dataset) {
+        for Transfer { volume, pids } in self.transfers.get(node).into_iter().flatten() {
+            if let Some(dataset) = copy.keys().find(|dataset| dataset.ends_with(&format!("/{volume}"))) {
+                let pids = pids.join(" ");
                 obstacles.push(format!(
-                    "An interrupted run is still receiving {dataset}, and would later roll it back: run \"kill {pid}\" on \
+                    "An interrupted run is still receiving {dataset}, and would later roll it back: run \"kill {pids}\" on \
                      {node}, and try again"
                 ));
             }

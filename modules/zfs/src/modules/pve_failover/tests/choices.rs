@@ -133,13 +133,17 @@ fn a_name_does_not_make_up_for_what_the_node_lacks() {
 fn a_replica_that_is_still_being_received_is_refused() {
     let fake = with_disks(CONFIG, &[], &[OLD]);
     fake.on(|_, cmd| {
-        let stdout = "  70 zfs recv -F -- tank/vm-101-disk-0\n  71 zfs recv -F -x encryption -- tank/vm-100-disk-0\n  \
-                      72 zfs list tank/vm-100-disk-0\n";
+        let stdout = "60 1 sshd-session: root@notty\n\
+                      61 60 /usr/bin/perl /usr/sbin/pvesm import tank:vm-101-disk-0 zfs -\n\
+                      70 1 sshd-session: root@notty\n\
+                      71 70 /usr/bin/perl /usr/sbin/pvesm import tank:vm-100-disk-0 zfs - -with-snapshots 1\n\
+                      72 71 zfs recv -F -x encryption -- tank/vm-100-disk-0\n\
+                      73 1 ssh root@10.88.0.11 -- pvesm import tank:vm-100-disk-0 zfs -\n";
         let output = Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() };
         cmd.line().contains("ps -eww").then_some(Ok(output))
     });
     let text = refusal(&fake, "100@pve2");
-    assert!(text.contains("run \"kill 71\" on pve2") && text.matches("kill").count() == 1, "{text}");
+    assert!(text.contains("run \"kill 70 72\" on pve2") && text.matches("kill").count() == 1, "{text}");
 }
 
 #[test]
