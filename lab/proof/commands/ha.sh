@@ -1,5 +1,8 @@
 # HA commands. Runs on pve1 in a cluster that has ct:101 (started on pve1), vm:100 and the rule "apart".
 typed 'ha-manager status'; says 'ct:101 \(pve1, started\)'
+# HA drops a request to migrate while it is being re-armed, so this comes first.
+typed 'ha-manager migrate {} {}' {}=ct:101 {}=pve2; await 'ha-manager status | grep -qF "ct:101 (pve2, started)"'
+ha-manager migrate ct:101 pve1; await 'ha-manager status | grep -qF "ct:101 (pve1, started)"'
 typed 'systemctl status pve-ha-crm'; says 'active \(running\)'
 typed 'journalctl -u pve-ha-crm'; says pve-ha-crm.service
 typed 'journalctl -u pve-ha-lrm'; says pve-ha-lrm.service
@@ -10,8 +13,6 @@ ha-manager crm-command arm-ha; await 'ha-manager status | grep -q "fencing armed
 ha-manager rules set resource-affinity apart --disable 1
 typed 'ha-manager rules set {} {} --delete disable' {}=resource-affinity {}=apart; [ "$(grep -c disable /etc/pve/ha/rules.cfg)" = 0 ]
 typed 'ha-manager rules remove NAME' NAME=apart; [ "$(grep -c apart /etc/pve/ha/rules.cfg)" = 0 ]
-typed 'ha-manager migrate {} {}' {}=ct:101 {}=pve3; await 'ha-manager status | grep -qF "ct:101 (pve3, started)"'
-ha-manager migrate ct:101 pve1; await 'ha-manager status | grep -qF "ct:101 (pve1, started)"'
 typed 'ha-manager set SID --state ignored' SID=vm:100
 typed 'ha-manager set SID --state started' SID=vm:100; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 0 ]
 typed 'ha-manager set {} --state disabled' {}=vm:100; grep -q 'state disabled' /etc/pve/ha/resources.cfg
