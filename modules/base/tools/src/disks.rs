@@ -48,7 +48,8 @@ pub fn list(node: &Node, own_name: &str, timeout: Duration) -> anyhow::Result<Ve
             None => find_problem(node, &disk, &referenced)?,
         };
         (disk.problem_kind, disk.problem) = problem.unzip();
-        if entry["used"].as_str().is_some_and(|used| used.to_lowercase().starts_with("zfs"))
+        let mentions_zfs = |text: &str| text == "ZFS" || text.contains("zfs_member");
+        if entry["used"].as_str().into_iter().chain(disk.problem.as_deref()).any(mentions_zfs)
             && let Some(pool) = pool_on(node, &disk.device)
         {
             let usage = if disk.problem_kind == Some(DiskProblem::InUse) { "is in use by" } else { "holds" };
@@ -213,10 +214,15 @@ fn reported_use(entry: &Value) -> Option<Problem> {
 
 /// Returns the name of the ZFS pool on a disk or on one of its partitions. It only improves a message, so it may be unknown.
 fn pool_on(node: &Node, device: &str) -> Option<String> {
-    let args = ["--noheadings", "--raw", "--output", "FSTYPE,LABEL", device];
-    let listing = node.run_ok(&Cmd::new("lsblk", args, WIPEFS_TIMEOUT)).ok()?.stdout;
-    let mut names = listing.lines().filter_map(|line| line.strip_prefix("zfs_member "));
-    names.find(|name| !name.is_empty()).map(str::to_owned)
+    let name = device.rsplit('/').next()?;
+    let entries = node.list(&format!("/sys/class/block/{name}")).ok()?;
+    let partitions =
+        entries.iter().filter(|entry| entry.starts_with(name)).map(|entry| format!("/dev/{entry}"));
+    let args = ["--no-act", "--noheadings", "--output", "TYPE,LABEL", device].map(str::to_owned);
+    let listing =
+        node.run_ok(&Cmd::new("wipefs", args.into_iter().chain(partitions), WIPEFS_TIMEOUT)).ok()?.stdout;
+    let mut labels = listing.lines().filter_map(|line| line.strip_prefix("zfs_member")).map(str::trim);
+    labels.find(|label| !label.is_empty()).map(str::to_owned)
 }
 
 /// Describes the active use, if any, of a disk that Proxmox VE reports as used. The kernel does not hold a disk open if

@@ -137,8 +137,8 @@ pub fn imported(node: &Node, name: &str) -> anyhow::Result<Option<Pool>> {
 fn cause(output: &Output) -> String {
     match (output.tail().replace('\n', " | "), output.code) {
         (text, _) if !text.is_empty() => text,
-        (_, Some(code)) => format!("zpool exited with code {code} and printed nothing"),
-        (_, None) => "zpool was killed by a signal".to_owned(),
+        (_, Some(code)) => format!("exit code {code}, without any output"),
+        (_, None) => "killed by a signal".to_owned(),
     }
 }
 

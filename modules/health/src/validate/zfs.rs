@@ -15,8 +15,8 @@ const NEARLY_FULL_PERCENT: u64 = 85;
 pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "zfs-pools",
-        "Every imported ZFS pool and each of its disks is online. A spare that is in use is a warning. The ZFS checks run only \
-         on nodes with a pool or a ZFS storage, for alerts and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
+        "Every ZFS pool and its disks are online, and no spare is in use. The ZFS checks run on nodes that use ZFS, for alerts \
+         and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
          report, and a warning otherwise.",
         "Reconnect or replace the disk. See [A pool is not healthy](zfs.md#a-pool-is-not-healthy).",
         states,

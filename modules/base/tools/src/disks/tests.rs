@@ -56,13 +56,12 @@ fn empty_disk_is_listed_under_its_persistent_name() {
 
 #[test]
 fn a_disk_with_a_zfs_pool_is_described_by_the_name_of_the_pool() {
-    for used in ["ZFS", "zfs_member"] {
+    for used in ["ZFS", "zfs_member", ""] {
         let fake = with_disk(&format!(r#","used":"{used}""#));
-        fake.answer(
-            "lsblk --noheadings --raw --output FSTYPE,LABEL /dev/sdb",
-            0,
-            " \nzfs_member backup\n \n",
-        );
+        fake.write("/sys/class/block/sdb/sdb1/size", "");
+        fake.answer("wipefs --no-act --noheadings --output TYPE /dev/sdb", 0, "zfs_member\n");
+        let command = "wipefs --no-act --noheadings --output TYPE,LABEL /dev/sdb /dev/sdb1";
+        fake.answer(command, 0, "gpt        \nPMBR       \nzfs_member backup\n");
         assert_eq!(only_disk(&fake).problem.as_deref(), Some("it holds the ZFS pool backup"));
     }
 }

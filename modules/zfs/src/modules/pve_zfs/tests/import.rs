@@ -182,5 +182,5 @@ fn the_pool_that_the_installer_has_renamed_is_reported() {
 fn a_search_that_fails_silently_reports_its_exit_code() {
     let fake = node_with(None);
     fake.answer("zpool import", 1, "");
-    assert_refused(&fake, mirror(), "(zpool exited with code 1 and printed nothing)");
+    assert_refused(&fake, mirror(), "(exit code 1, without any output)");
 }
