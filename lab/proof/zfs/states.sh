@@ -218,7 +218,9 @@ forget_pool() {
 # The third disk gets the pool of an earlier installation, with an encrypted dataset.
 abandon_root_pool() {
     local preview=sddc-pve-preview
-    zpool create -f -R /mnt/old rpool "${disk}3"
+    # The installer uses a partition too. Making a new one would race with udev.
+    udevadm settle
+    zpool create -f -R /mnt/old rpool "${disk}3-part1"
     zfs create rpool/ROOT
     zfs create -u -o mountpoint=/ rpool/ROOT/pve-1
     zfs create -u -o mountpoint=/var/lib/vz rpool/var-lib-vz
