@@ -218,6 +218,8 @@ forget_pool() {
 # The third disk gets the pool of an earlier installation, with an encrypted dataset.
 abandon_root_pool() {
     local preview=sddc-pve-preview
+    # Proxmox VE creates this directory when it activates the storage `local`.
+    mkdir -p /var/lib/vz/dump
     # The installer uses a partition too. Making a new one would race with udev.
     udevadm settle
     zpool create -f -R /mnt/old rpool "${disk}3-part1"
