@@ -228,7 +228,8 @@ abandon_root_pool() {
     zfs create -u -o mountpoint=/var/lib/vz rpool/var-lib-vz
     zfs create rpool/data
     zfs create -V 8M rpool/data/vm-100-disk-0
-    echo passphrase | zfs create -o encryption=on -o keyformat=passphrase rpool/secret
+    echo passphrase >/root/secret.key
+    zfs create -o encryption=on -o keyformat=passphrase -o keylocation=file:///root/secret.key rpool/secret
     touch /mnt/old/rpool/data/kept
     udevadm settle
     abandon rpool 0x0000000d
