@@ -1,7 +1,7 @@
 # Copyright: the sddc.pve contributors
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Lets only one host of a user's play create a cluster of a given name, and warns about unused links."""
+"""Lets a user's play create a cluster only once, and tells the module which links the play uses."""
 
 from __future__ import annotations
 
@@ -9,6 +9,12 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from ansible import constants
+from ansible_collections.sddc.pve.plugins.plugin_utils import _other_hosts
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import (
+    enclosing_blocks,
+    hosts_of_play,
+)
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 from ansible_collections.sddc.pve.plugins.plugin_utils._formation import (
     founder_record,
@@ -27,11 +33,28 @@ def preflight_results(arguments: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [entry for entry in results if isinstance(entry, Mapping)] if isinstance(results, list) else []
 
 
+def are_links_final(task: Any) -> bool:
+    """Return whether the play has a join task, and none that may specify links. Includes are not searched."""
+    blocks = [*task.get_play().compile(), *enclosing_blocks(task)]
+    tasks = [other for block in blocks if hasattr(block, "get_tasks") for other in block.get_tasks()]
+    joins = [other for other in tasks if other.action.endswith("pve_cluster_join")]
+    # A name that begins with an underscore stands for arguments that come from a template.
+    return bool(joins) and not any(
+        "links" in str(join.module_defaults) or any(name.startswith(("_", "links")) for name in join.args)
+        for join in joins
+    )
+
+
 class ActionModule(BinaryAction):
     """Action plugin for pve_cluster_create."""
 
+    _play_arguments: Mapping[str, Any] = {}
+
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
         """Run the module, and warn if the play has not passed on the links that the inventory sets."""
+        # A caller that uses the nodes' locks has chosen the founder itself.
+        if is_users_task(task_vars) and not self._task.args.get("claim"):
+            self._play_arguments = self._describe_play(task_vars)
         result = super()._run_module(task_vars)
         is_new_cluster = result.get("changed") and result.get("config_version") in {None, 1}
         if is_new_cluster and (unused := self._unused_links(task_vars)):
@@ -43,22 +66,48 @@ class ActionModule(BinaryAction):
         return result
 
     def add_arguments(self, arguments: dict[str, Any], task_vars: Mapping[str, Any]) -> None:
-        """Tell the module which host creates the cluster, and how its own preflight went."""
+        """Add what is known about the play."""
         super().add_arguments(arguments, task_vars)
-        # A caller that uses the nodes' locks has chosen the founder itself.
-        if not is_users_task(task_vars) or arguments.get("claim"):
-            return
-        host = target_host(self._task, task_vars)
-        if own_preflight := preflight_record(self._task, host).read():
+        arguments.update(self._play_arguments)
+
+    def _describe_play(self, task_vars: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the arguments that say which host creates the cluster, and what the other hosts are in."""
+        task, arguments = self._task, dict[str, Any]()
+        host = target_host(task, task_vars)
+        if own_preflight := preflight_record(task, host).read():
             arguments["own_preflight"] = json.loads(own_preflight)
-        results = preflight_results(arguments)
+        nodes = [str(result.get("node")) for result in preflight_results(task.args)]
+        if nodes and are_links_final(task):
+            arguments["are_links_final"] = True
+
+        # Otherwise the results may be only those of one host, or of the hosts that happen to be running.
+        lists_all_nodes = len(nodes) > 1 and set(hosts_of_play(task)) <= set(task_vars["ansible_play_batch"])
         # The module's own choice from the results does not depend on which host is the fastest.
-        module_chooses = len(results) > 1 and self._runs_on_every_host(task_vars)
-        candidate = str(results[0].get("node")) if module_chooses else host
-        if (founder := founder_record(self._task).propose(candidate)) != candidate:
-            arguments["other_founder"] = founder
-        elif not module_chooses:
+        module_chooses = len(nodes) > 1 and self._runs_on_every_host(task_vars)
+        candidate = nodes[0] if module_chooses else host
+        records = [founder_record(task, node) for node in sorted(nodes)] if lists_all_nodes else []
+        founders = (record.propose(candidate) for record in records or [founder_record(task)])
+        if other_founder := next((founder for founder in founders if founder != candidate), None):
+            return {**arguments, "other_founder": other_founder}
+        if not module_chooses:
             arguments["is_only_founder"] = True
+        if not lists_all_nodes and (other_hosts := self._ask_other_hosts(host, task_vars)):
+            arguments["other_hosts"] = other_hosts
+        return arguments
+
+    def _ask_other_hosts(self, host: str, task_vars: Mapping[str, Any]) -> dict[str, dict[str, str]]:
+        """Return the state of the hosts that may be members, unless this host is in a cluster itself."""
+        related = _other_hosts.related_hosts(self._task, task_vars["groups"], host)
+        unknown = _other_hosts.unknown_hosts(self._task, related)
+        command = f"test -e {_other_hosts.COROSYNC_CONF}"
+        if not unknown or self._low_level_execute_command(command, sudoable=False)["rc"] == 0:
+            return {}
+        # Other hosts get the password only if it is from the command line.
+        variables = task_vars.get("ansible_delegated_vars", {}).get(host, task_vars)
+        has_own_password = any(name in variables for name in constants.MAGIC_VARIABLE_MAPPING["password"])
+        return _other_hosts.ask(
+            self._task, unknown, None if has_own_password else self._play_context.password
+        )
 
     def _unused_links(self, task_vars: Mapping[str, Any]) -> list[str]:
         """Return the numbers of the links that the host's variables set, and that the task was not given."""

@@ -18,6 +18,8 @@ from ansible_collections.sddc.pve.plugins.plugin_utils._formation import (
     target_host,
 )
 
+MAX_ERROR_LENGTH = 200
+
 
 class ActionModule(BinaryAction):
     """Action plugin for pve_preflight."""
@@ -30,10 +32,10 @@ class ActionModule(BinaryAction):
         try:
             result = super()._run_module(task_vars)
         except AnsibleConnectionFailure as error:
+            self._record(host, {"failed": True, "msg": str(error)})
             # The message is all that pve_cluster_create learns about an unreachable host.
             raise AnsibleConnectionFailure(f"{host}: {error}") from None
-        summary = {"ok": bool(result.get("ok", not result.get("failed"))), "links": result.get("links", [])}
-        preflight_record(self._task, host).replace(json.dumps(summary))
+        self._record(host, result)
         if name := result.get("node"):
             node_name_record(host).replace(name)
             founder = founder_record(self._task)
@@ -43,3 +45,10 @@ class ActionModule(BinaryAction):
                 # The play has reset the node since its last check.
                 founder.remove()
         return result
+
+    def _record(self, host: str, result: dict[str, Any]) -> None:
+        """Record what pve_cluster_create needs to know about a result that it is not given."""
+        summary = {"ok": bool(result.get("ok", not result.get("failed"))), "links": result.get("links", [])}
+        if not result.get("node"):
+            summary["error"] = " ".join(str(result.get("msg")).split())[:MAX_ERROR_LENGTH]
+        preflight_record(self._task, host).replace(json.dumps(summary))

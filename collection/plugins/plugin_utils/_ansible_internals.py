@@ -10,14 +10,18 @@ needs, such as `_task` and `_execute_module`, begin with an underscore too, but 
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import json
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
-from ansible.errors import AnsibleActionFail
+from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
 from ansible.module_utils.common.json import Direction, get_module_encoder
+from ansible.playbook.play_context import PlayContext
 from ansible.plugins.action import ActionBase
+from ansible.plugins.loader import connection_loader
+from ansible.template import Templar
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -52,6 +56,43 @@ def enclosing_blocks(task: Any) -> Iterator[Any]:
         yield task
 
 
+def hosts_of_play(task: Any) -> list[str]:
+    """Return the hosts of the play's pattern. The public variables omit those that `--limit` excludes."""
+    inventory = task.get_variable_manager()._inventory
+    hosts = inventory.get_hosts(task.get_play().hosts, ignore_limits=True, ignore_restrictions=True)
+    return [host.name for host in hosts]
+
+
+@contextlib.contextmanager
+def connection_to(task: Any, host: str, password: str | None) -> Iterator[Any]:
+    """Connect to another host with the settings that the task would use there, but without `become`.
+
+    An action plugin is only given the connection to its own host. `password` is that of the command line.
+    """
+    manager = task.get_variable_manager()
+    variables = manager.get_vars(play=task.get_play(), host=manager._inventory.get_host(host), task=task)
+    templar = Templar(task.get_loader(), variables)
+    undelegated = task.copy()
+    undelegated.delegate_to = None
+    context = PlayContext(task.get_play(), {"conn_pass": password})
+    context = context.set_task_and_variable_override(undelegated, variables, templar)
+    context.post_validate(templar)
+    context.remote_addr = context.remote_addr or host
+    name = templar.template(variables.get("ansible_connection")) or task.connection
+    # With its full name, the plugin is not replaced by that of a strategy such as Mitogen.
+    connection = connection_loader.get(name if "." in name else f"ansible.legacy.{name}", context)
+    if connection is None:
+        raise AnsibleConnectionFailure(f"the connection plugin {name} was not found")
+    # The task's `timeout` and `retries` are not meant for the connection.
+    keywords = {**task.dump_attrs(), "timeout": context.timeout, "password": password or None}
+    del keywords["retries"]
+    connection.set_options(
+        task_keys=keywords, var_options=connection._resolve_option_variables(variables, templar)
+    )
+    with contextlib.closing(connection):
+        yield connection
+
+
 def has_register_projection(task: Any) -> bool:
     """Return whether `register` has an expression. Since ansible-core 2.21, a plain name is stored as one."""
     expressions = task.register.values() if isinstance(task.register, dict) else []
@@ -82,21 +123,31 @@ def has_posix_shell(connection: Any) -> bool:
     return getattr(connection._shell, "SHELL_FAMILY", None) == "sh"
 
 
-class ModuleRunner(ActionBase):  # type: ignore[misc]
+class ArgumentAdder(ActionBase):  # type: ignore[misc]
+    """An action plugin that adds arguments, whether it or ansible-core starts the module."""
+
+    _supports_async = True
+
+    def add_arguments(self, arguments: dict[str, Any], task_vars: Mapping[str, Any]) -> None:
+        """Add arguments that the module receives, but that are not shown as arguments of the task."""
+        raise NotImplementedError
+
+    def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
+        """Add the plugin's arguments to those of ansible-core."""
+        super()._update_module_args(module_name, module_args, task_vars, **options)
+        self.add_arguments(module_args, task_vars)
+
+
+class ModuleRunner(ArgumentAdder):
     """The parts of `_execute_module`, for an action plugin that starts a binary module itself.
 
     `_execute_module` as a whole uploads the module again for every task.
     """
 
-    _supports_async = True
     _shared_loader_obj: Any
 
     def binary_to_upload(self) -> Path:
         """Return the file that ansible-core uploads when it runs the module itself."""
-        raise NotImplementedError
-
-    def add_arguments(self, arguments: dict[str, Any], task_vars: Mapping[str, Any]) -> None:
-        """Add arguments that the module receives, but that are not shown as arguments of the task."""
         raise NotImplementedError
 
     def encoded_arguments(self, task_vars: dict[str, Any]) -> bytes:
@@ -127,11 +178,6 @@ class ModuleRunner(ActionBase):  # type: ignore[misc]
             if stream in data and f"{stream}_lines" not in data:
                 data[f"{stream}_lines"] = (data[stream] or "").splitlines()
         return data
-
-    def _update_module_args(self, module_name: str, module_args: Any, task_vars: Any, **options: Any) -> None:
-        """Add the plugin's arguments, whether the plugin or ansible-core starts the module."""
-        super()._update_module_args(module_name, module_args, task_vars, **options)
-        self.add_arguments(module_args, task_vars)
 
     def _configure_module(self, module_name: str, module_args: Any, task_vars: Any) -> Any:
         """Make ansible-core find the binary when it looks up the module's file.

@@ -66,14 +66,25 @@ class Record:
         self._path.unlink(missing_ok=True)
 
 
-def founder_record(task: Any) -> Record:
-    """Return the record of the host that creates the task's cluster in this play, or is a member of it."""
-    return Record("founder", task_id(task.get_play()), str(task.args.get("cluster_name")))
+def founder_record(task: Any, node: str | None = None) -> Record:
+    """Return the record of the host that creates the task's cluster in this play, or is a member of it.
+
+    If the task lists all of the cluster's nodes, there is a record for each `node` instead.
+    """
+    return Record("founder", task_id(task.get_play()), str(task.args.get("cluster_name")), node)
 
 
 def preflight_record(task: Any, host: str) -> Record:
-    """Return the record of a host's latest preflight in this play: its fields `ok` and `links`, as JSON."""
+    """Return the record of a host's latest preflight in this play, as JSON.
+
+    It has the fields `ok` and `links`, and `error` if the preflight did not reveal the node's state.
+    """
     return Record("preflight", task_id(task.get_play()), host)
+
+
+def standalone_record(task: Any, host: str) -> Record:
+    """Return the record that exists if a host without a preflight was in no cluster during this play."""
+    return Record("standalone", task_id(task.get_play()), host)
 
 
 def node_name_record(host: str) -> Record:

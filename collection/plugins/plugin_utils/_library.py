@@ -5,7 +5,7 @@
 
 Ansible uploads one file for a module, so each module needs the whole binary. The directory stores each binary
 once, as a *bundle*: a launcher script followed by the compressed binary. A module is a relative link to its
-bundle, which git preserves.
+bundle, which git preserves. Some modules also need an action plugin, which `_library_plugins.py` provides.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from ansible.errors import AnsibleActionFail
+from ansible_collections.sddc.pve.plugins.plugin_utils import _library_plugins
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import shipped_binaries
 
 # The subdirectory that holds the bundles.
@@ -73,16 +74,24 @@ def write(directory: str, modules: list[str], available: list[str], *, check_mod
             remedy = f"Remove it from {library}, or upgrade the collection"
             return {"failed": True, "msg": f"Nothing was changed: {problem}. {remedy}"}
         plan = plan_changes(library, names)
-        is_changed = any(astuple(plan))
+        plugins = _library_plugins.plan_changes(library, names)
+        if foreign := _library_plugins.foreign_file(plugins):
+            remedy = "Rename or remove it"
+            return {"failed": True, "msg": f"Nothing was changed: {foreign} is not from sddc.pve. {remedy}"}
+        is_changed = any(astuple(plan)) or bool(plugins)
         if is_changed and not check_mode:
+            # A module of an earlier release would refuse the arguments that a plugin adds.
             apply(library, plan)
+            _library_plugins.apply(plugins)
     except OSError as error:
         path = error.filename2 or error.filename or library
         return {"failed": True, "msg": f"cannot write {path}: {error.strerror}"}
     written = [
         name for name in names if name in plan.unlinked_modules or bundle_of(name) in plan.outdated_bundles
     ]
-    return {"changed": is_changed, "modules": names, "written": written}
+    written += ["the action plugins"] if plugins else []
+    warnings = _library_plugins.warnings(library, names)
+    return {"changed": is_changed, "modules": names, "written": written, "warnings": warnings}
 
 
 def plan_changes(library: Path, modules: list[str]) -> Plan:

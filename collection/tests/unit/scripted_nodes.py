@@ -35,8 +35,13 @@ class Connection(Local):
         if host in script["offline"]:
             raise AnsibleConnectionFailure("no route to host")
         module = args.get("_ansible_module_name", "").rpartition(".")[2]
+        if "corosync.conf" in cmd:
+            module, args = "corosync.conf", {"password": self._play_context.password}
         with open("calls.jsonl", "a") as calls:
             calls.write(json.dumps([module, host, args]) + "\\n")
+        if module == "corosync.conf":
+            text = script["results"].get(f"{module} {host}", "")
+            return int("test -e" in cmd and not text), f"Welcome\\nsddc.pve:\\n{text}".encode(), b""
         variants = [host, args.get("step"), args.get("state"), args.get("_ansible_check_mode") and "check"]
         result = {"changed": False, "msg": f"{module} has nothing to do", **script["results"].get(module, {})}
         for variant in variants:
@@ -99,7 +104,8 @@ def install(directory):
 def run(directory, playbook, results, *arguments, offline=(), **settings):
     """Run a playbook in a directory in which the collection is installed, or will be.
 
-    A key of `results` is a module's name, optionally followed by a host, a step, a state or `check`.
+    A key of `results` is a module's name, optionally followed by a host, a step, a state or `check`. The key
+    `corosync.conf`, followed by a host, has the text of that file.
     """
     if not (directory / "ansible_collections").exists():
         install(directory)

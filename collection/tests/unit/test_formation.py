@@ -18,7 +18,7 @@ def create(results=("{{ checked }}",), **keywords):
 
 @pytest.fixture
 def play(tmp_path):
-    def run(tasks, results=None, offline=(), **keywords):
+    def run(tasks, results=None, offline=(), arguments=(), **keywords):
         collection = scripted_nodes.install(tmp_path)
         own = {"hosts": "proxmox_nodes", "gather_facts": False, "tasks": tasks, **keywords}
         (tmp_path / "own.yml").write_text(json.dumps([own]))
@@ -26,7 +26,7 @@ def play(tmp_path):
         (collection / "playbooks/own.yml").write_text(
             json.dumps([{"ansible.builtin.import_playbook": str(tmp_path / "own.yml")}])
         )
-        return scripted_nodes.run(tmp_path, "own", STANDALONE | (results or {}), offline=offline)
+        return scripted_nodes.run(tmp_path, "own", STANDALONE | (results or {}), *arguments, offline=offline)
 
     return run
 
@@ -57,7 +57,7 @@ def test_later_batch_does_not_create_the_cluster_again(play, run_once):
 
 
 def test_delegated_task_learns_the_outcome_of_the_founders_own_preflight(play):
-    failed = {"pve_preflight pve1": {"failed": True, "ok": False, "links": [{"number": 1}]}}
+    failed = {"pve_preflight pve1": {"failed": True, "node": "pve1", "ok": False, "links": [{"number": 1}]}}
     run = play([PREFLIGHT, create(delegate_to="pve1")], failed)
     assert (
         run.arguments("pve_cluster_create", "own_preflight") == [{"ok": False, "links": [{"number": 1}]}] * 2
@@ -67,6 +67,81 @@ def test_delegated_task_learns_the_outcome_of_the_founders_own_preflight(play):
 def test_new_first_host_does_not_create_a_cluster_that_another_host_is_in(play):
     member = {"pve_preflight pve3": {"node": "pve3", "is_member": True}}
     assert founders(play([PREFLIGHT, create(delegate_to="pve1")], member)) == {"pve1": "pve3"}
+
+
+def asked_hosts(run):
+    return [host for module, host, _args in run.calls if module == "corosync.conf"]
+
+
+@pytest.mark.parametrize(
+    "shape",
+    [{"serial": 1}, {"arguments": ["--limit=pve1"]}, {"hosts": "pve1"}, {"hosts": "all", "serial": 1}],
+    ids=str,
+)
+def test_new_first_host_learns_of_a_member_that_the_play_has_not_checked(play, shape):
+    run = play([PREFLIGHT, create(delegate_to="pve1")], {"corosync.conf pve3": "totem {}"}, **shape)
+    assert run.arguments("pve_cluster_create", "other_hosts")[0] == {"pve3": {"corosync_conf": "totem {}"}}
+    assert asked_hosts(run)[:3] == NODES
+    assert "other" not in asked_hosts(run)
+
+
+@pytest.mark.parametrize("serial", [0, 1])
+def test_founder_learns_of_an_unreachable_host(play, serial):
+    run = play([PREFLIGHT, create(delegate_to="pve1")], offline=["pve3"], serial=serial)
+    assert run.arguments("pve_cluster_create", "other_hosts")[0] == {"pve3": {"error": "no route to host"}}
+
+
+@pytest.mark.parametrize(
+    ("results", "serial", "expected"),
+    [({}, 0, []), ({"corosync.conf pve1": "totem {}"}, 1, ["pve1", "pve1"]), ({}, 1, NODES)],
+    ids=["all are checked", "the founder is a member", "each is asked once"],
+)
+def test_other_hosts_are_asked_only_if_necessary(play, results, serial, expected):
+    assert asked_hosts(play([PREFLIGHT, create(delegate_to="pve1")], results, serial=serial)) == expected
+
+
+def test_other_hosts_do_not_get_the_password_of_the_founder(play):
+    password = {"ansible.builtin.set_fact": {"ansible_password": "secret"}}
+    run = play([password, PREFLIGHT, create()], arguments=["--limit=pve1"])
+    assert run.arguments("corosync.conf", "password") == ["secret", None, None]
+
+
+def test_play_may_create_two_clusters_of_one_name_from_separate_lists_of_nodes(play):
+    def own_cluster(founder, other):
+        results = f"{{{{ ['{founder}', '{other}'] | map('extract', hostvars, 'checked') }}}}"
+        return create(results, when=f"inventory_hostname == '{founder}'")
+
+    tasks = [
+        PREFLIGHT,
+        own_cluster("pve1", "pve2"),
+        own_cluster("other", "pve3"),
+        own_cluster("pve3", "pve2"),
+    ]
+    run = play(tasks, {"pve_preflight other": {"node": "other"}}, hosts="all")
+    assert founders(run) == {"pve1": True, "other": True, "pve3": "pve1"}
+
+
+@pytest.mark.parametrize(
+    ("joins", "is_final"),
+    [
+        ([{"sddc.pve.pve_cluster_join": {"join_tokens": {}}}], True),
+        ([{"block": [{"sddc.pve.pve_cluster_join": {"links": []}}]}], None),
+        ([{"sddc.pve.pve_cluster_join": "{{ {} }}"}], None),
+        (
+            [
+                {
+                    "sddc.pve.pve_cluster_join": {},
+                    "module_defaults": {"sddc.pve.pve_cluster_join": {"links": []}},
+                }
+            ],
+            None,
+        ),
+        ([], None),
+    ],
+)
+def test_links_are_final_unless_a_join_may_specify_its_own(play, joins, is_final):
+    run = play([PREFLIGHT, create(), *joins], hosts="pve1")
+    assert run.arguments("pve_cluster_create", "are_links_final") == [is_final]
 
 
 def test_validation_learns_the_node_names_and_the_hosts_that_have_dropped_out(play):

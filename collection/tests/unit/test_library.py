@@ -50,7 +50,31 @@ class Project:
         return run.output
 
     def files(self):
-        return {path: (path.lstat().st_ino, path.lstat().st_mtime_ns) for path in self.library.rglob("*")}
+        paths = self.library.parent.rglob("*")
+        return {path: (path.lstat().st_ino, path.lstat().st_mtime_ns) for path in paths}
+
+    def run_role(self, role, tasks, hosts=("localhost",)):
+        """Run tasks in a role, on a controller without the collection, and return the output."""
+        shutil.rmtree(self.collection)
+        (role / "tasks").mkdir()
+        (role / "tasks/main.yml").write_text(json.dumps(tasks))
+        play = {
+            "hosts": "all",
+            "connection": "local",
+            "gather_facts": False,
+            "serial": 1,
+            "roles": [role.name],
+        }
+        (self.root / "own.yml").write_text(json.dumps([play]))
+        return subprocess.run(
+            [sys.executable, "-m", "ansible", "playbook", "-v", "-i", ",".join(hosts) + ",", "own.yml"],
+            env={"PATH": os.environ["PATH"], "HOME": str(self.root), "LC_ALL": "C.UTF-8"},
+            cwd=self.root,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+        ).stdout
 
     def clone(self):
         """Commit the role, and return the library of a clone. Git is told to convert line endings."""
@@ -84,25 +108,48 @@ def test_four_modules_are_small_and_work_in_a_clone_without_the_collection(proje
     library = project.clone()
     assert max(size(project.library), size(library)) < min(25_000_000, STAGED_BINARY.stat().st_size * 0.6)
 
-    shutil.rmtree(project.collection)
     arguments = {"cluster_name": "prod", "only": ["cluster-name-valid"]}
-    (library.parent / "tasks").mkdir()
-    (library.parent / "tasks/main.yml").write_text(json.dumps([{"pve_preflight": arguments}]))
-    (project.root / "own.yml").write_text("[{hosts: localhost, gather_facts: false, roles: [clone]}]")
-    process = subprocess.run(
-        [sys.executable, "-m", "ansible", "playbook", "-v", "own.yml"],
-        env={"PATH": os.environ["PATH"], "HOME": str(project.root), "LC_ALL": "C.UTF-8"},
-        cwd=project.root,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert "is ready: 1 checks passed" in process.stdout, process.stdout
+    output = project.run_role(library.parent, [{"pve_preflight": arguments}])
+    assert "is ready: 1 checks passed" in output, output
 
     # Called by hand, a copy selects its module by its own name.
     for name, option in [("pve_preflight", "only"), ("pve_cluster_join", "join_tokens")]:
         assert option in call(shutil.copy(library / name, project.root), "--argspec")["argument_spec"]
+
+
+def test_copied_modules_know_the_play_without_the_collection(project):
+    (project.binaries / "pve").write_text('#!/bin/sh\necho "{\\"given\\": $(cat "$1")}"\n')
+    project.write(FOUR)
+    tasks = [
+        {"pve_cluster_create": {"cluster_name": "prod"}, "register": "created"},
+        {
+            "debug": {
+                "msg": "{{ inventory_hostname }} yields to {{ created.given.other_founder | d('none') }}"
+            }
+        },
+    ]
+    output = project.run_role(project.clone().parent, tasks, ["first", "second"])
+    assert "first yields to none" in output, output
+    assert "second yields to first" in output, output
+
+
+def test_action_plugins_follow_their_modules_and_never_replace_those_of_the_user(project):
+    plugins = project.library.with_name("action_plugins")
+    project.write(["pve_cluster_info"])
+    assert not plugins.exists()
+    project.write(["pve_preflight"])
+    (plugins / "pve_cluster_join.py").write_text("# mine")
+    before = project.files()
+    assert "pve_cluster_join.py is not from sddc.pve" in project.write(FOUR, succeeds=False)
+    assert project.files() == before
+    (project.library / "pve_preflight").unlink()
+    project.write(["pve_cluster_info"])
+    assert [path.name for path in plugins.rglob("*.py")] == ["pve_cluster_join.py"]
+
+
+def test_library_with_another_name_gets_a_warning_instead_of_action_plugins(project):
+    assert "no action plugins were written" in project.write(FOUR, "-e", "pve_library=modules")
+    assert not (project.root / "action_plugins").exists()
 
 
 def test_check_mode_and_a_second_run_change_nothing(project):

@@ -15,6 +15,9 @@ use module_support::session::own_address;
 /// The ID of the checks that report links in the wrong network.
 pub const CHECK_ID: &str = "link-networks";
 
+/// What to do about two links in the same network.
+pub const SHARED_NETWORK_REMEDY: &str = "use a separate network for each link, or omit the second link";
+
 /// The links of one member, which show the network of each link.
 #[derive(Clone, Debug, Default)]
 pub struct MemberLinks {
@@ -184,6 +187,19 @@ pub fn evaluate(
         Some(crossed) => Err(crossed.to_string()),
         None => Ok(mismatches.iter().map(Mismatch::to_string).collect()),
     }
+}
+
+/// Describes two links of a node that are in the same network. The kernel sends the packets of both through one interface.
+/// A wide network may contain the separate network of another link.
+pub fn shared_network(facts: &NodeFacts, links: &BTreeMap<u8, String>) -> Option<String> {
+    links.iter().find_map(|(first, address)| {
+        let network = network_of(facts, address)?;
+        let is_same = |other: &str| {
+            !addresses_equal(other, address) && network_of(facts, other).is_some_and(|other| other == network)
+        };
+        let (second, _) = links.iter().find(|(number, other)| *number > first && is_same(other))?;
+        Some(format!("links {first} and {second} are both in {network}, so they fail together"))
+    })
 }
 
 /// Returns a node's addresses that are in the same network as one of `others`.

@@ -50,12 +50,18 @@ impl Formation {
         }
         let host = &action.host;
         match reply {
-            Reply::Unreachable(message) => *message = format!("{host}: {message}"),
+            Reply::Unreachable(message) => {
+                self.record_failure(host, message);
+                *message = format!("{host}: {message}");
+            }
             Reply::Result(result) => {
                 let is_ok = result.get("ok").map_or(!is_set(result, "failed"), |ok| ok == true);
                 let links = result.get("links").cloned().unwrap_or_else(|| json!([]));
+                let Some(name) = result.get("node").and_then(Json::as_str) else {
+                    let message = result.get("msg").and_then(Json::as_str).unwrap_or("None");
+                    return self.record_failure(host, message);
+                };
                 self.preflights.insert(host.clone(), json!({"ok": is_ok, "links": links}));
-                let Some(name) = result.get("node").and_then(Json::as_str) else { return };
                 self.node_names.insert(host.clone(), name.to_owned());
                 let cluster = cluster_name(&action.args);
                 if is_set(result, "is_member") {
@@ -67,6 +73,11 @@ impl Formation {
         }
     }
 
+    fn record_failure(&mut self, host: &str, message: &str) {
+        self.preflights.insert(host.to_owned(), json!({"ok": false, "links": [], "error": message}));
+    }
+
+    /// Every host of a simulated play runs the preflight in one batch, and no join specifies links.
     fn add_creation_arguments(
         &mut self,
         action: &mut Action,
@@ -79,6 +90,7 @@ impl Formation {
         if let Some(preflight) = self.preflights.get(&action.host) {
             action.args.insert("own_preflight".into(), preflight.clone());
         }
+        action.args.insert("are_links_final".into(), true.into());
         let results = action.args.get("preflight_results").map(list).unwrap_or_default();
         let module_chooses = results.len() > 1 && runs_on_every_host(task, scope)?;
         let candidate =
@@ -86,8 +98,16 @@ impl Formation {
         let founder = self.founders.entry(cluster_name(&action.args)).or_insert_with(|| candidate.to_owned());
         if founder != candidate {
             action.args.insert("other_founder".into(), founder.as_str().into());
-        } else if !module_chooses {
+            return Ok(());
+        }
+        if !module_chooses {
             action.args.insert("is_only_founder".into(), true.into());
+        }
+        let mut others = self.preflights.iter().filter(|(host, _)| **host != action.host);
+        if let Some((host, error)) =
+            others.find_map(|(host, preflight)| Some((host, preflight.get("error")?)))
+        {
+            action.args.insert("other_hosts".into(), json!({host: {"error": error}}));
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use formats::facts::{ClusterNode, NodeFacts};
 use formats::finding::Finding;
 use formats::network::{Network, addresses_equal};
-use membership::link_networks::mismatches;
+use membership::link_networks::{mismatches, shared_network};
 
 use super::Subject;
 
@@ -37,16 +37,8 @@ pub(super) fn link_networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         let finding = format!("{}, so the loss of either network can cost quorum", findings.join("; "));
         return Finding::failed(finding, remedy(facts, &cluster.nodes));
     }
-    for (first, address) in &own.links {
-        let Some(network) = network_of(facts, address) else { continue };
-        if let Some((second, _)) =
-            own.links.iter().find(|(number, other)| *number > first && network.contains(other))
-        {
-            return Finding::warned(
-                format!("links {first} and {second} are both in {network}, so they fail together"),
-                "move one of them to a separate network with sddc.pve.links",
-            );
-        }
+    if let Some(shared) = shared_network(facts, &own.links) {
+        return Finding::warned(shared, "move one of them to a separate network with sddc.pve.links");
     }
     Finding::passed("no link connects two networks")
 }

@@ -135,7 +135,11 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
     {
         return Finding::failed(finding, "correct the links in the inventory");
     }
-    let mut problems = Vec::new();
+    let shared = link_networks::shared_network(context.facts, &own_links);
+    if let (Some(shared), Purpose::Create) = (&shared, context.purpose) {
+        return Finding::failed(shared, link_networks::SHARED_NETWORK_REMEDY);
+    }
+    let mut problems: Vec<String> = shared.into_iter().collect();
     for (link, own_address) in &links {
         let Some(network) = Network::containing(&own_address.address, own_address.prefix) else { continue };
         for peer in context.peers() {
@@ -147,15 +151,6 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
                     link.number, peer.name
                 ));
             }
-        }
-        let same_network = links
-            .iter()
-            .find(|(other, address)| other.number < link.number && network.contains(&address.address));
-        if let Some((other, _)) = same_network {
-            problems.push(format!(
-                "links {} and {} are in the same network {network}",
-                other.number, link.number
-            ));
         }
     }
     if problems.is_empty() {

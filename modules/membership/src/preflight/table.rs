@@ -231,7 +231,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "link-networks",
         "On each link, all nodes are in the same network, and no two links share a network. A failure is only a \
-         warning, unless the links of a new node are crossed with those of all other nodes.",
+         warning, unless the links of a new node are crossed with those of all other nodes, or two links of a new \
+         cluster share a network.",
         "Use a separate, unrouted network for each link.",
         links::link_networks,
     ),

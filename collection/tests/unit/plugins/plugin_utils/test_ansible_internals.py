@@ -11,6 +11,7 @@ from ansible.errors import AnsibleActionFail
 from ansible.inventory.manager import InventoryManager
 from ansible.parsing.dataloader import DataLoader
 from ansible.playbook.block import Block
+from ansible.playbook.play import Play
 from ansible.playbook.play_context import PlayContext
 from ansible.playbook.task import Task
 from ansible.plugins.action import ActionBase
@@ -94,6 +95,23 @@ def test_connection_is_tty_requested(ssh, arguments, is_forced):
 
 def test_connection_shell(ssh):
     assert internals.has_posix_shell(ssh)
+
+
+def test_inventory_of_the_variable_manager_and_resolve_option_variables():
+    loader = DataLoader()
+    inventory = InventoryManager(loader, "own,excluded,")
+    inventory.subset("own")
+    inventory.get_host("excluded").set_variable("ansible_host", trust_as_template("{{ address }}"))
+    manager = VariableManager(loader, inventory)
+    play = Play.load(
+        {"hosts": "all", "remote_user": "ops", "vars": {"address": "192.0.2.2"}}, manager, loader
+    )
+    task = Task(block=Block(play=play))
+    task._variable_manager, task._loader, task.connection = manager, loader, "ssh"
+    assert internals.hosts_of_play(task) == ["own", "excluded"]
+    with internals.connection_to(task, "excluded", "secret") as connection:
+        options = [connection.get_option(name) for name in ("host", "remote_user", "password")]
+    assert options == ["192.0.2.2", "ops", "secret"]
 
 
 def test_error_omit_exception_key():

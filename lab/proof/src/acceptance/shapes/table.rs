@@ -102,9 +102,14 @@ const fn once(name: &'static str, group: &'static [u8], shape: &'static [Shape],
 pub(super) const EACH_HOST: &[Series] = &[
     &[
         readme("preview", THREE, &[Addresses(BOTH), Argument("--check")], Unchanged),
+        readme("unreachable-host", THREE, &[SERIAL, Variable(3, "ansible_ssh_port=1")], Refused("may already be a member")),
         readme("two-links", THREE, &[Addresses(BOTH)], Cluster(THREE, BOTH)),
         readme("crossed-links", FOUR, &[Addresses(DEDICATED_FIRST), Argument("--limit=pve4")], Refused("breaks both links")),
         readme("new-first-host", NEW_NODE_FIRST, &[], Refused(SECOND_CLUSTER)),
+        readme("new-first-host-serial", NEW_NODE_FIRST, &[SERIAL, Aliases, Become], Refused(SECOND_CLUSTER)),
+        readme("new-first-host-limit", NEW_NODE_FIRST, &[Argument("--limit=pve4")], Refused(SECOND_CLUSTER)),
+        readme("new-first-host-free", NEW_NODE_FIRST, &[FREE], Refused(SECOND_CLUSTER)),
+        readme("new-first-host-members-skip", NEW_NODE_FIRST, &[MembersSkip], Refused(SECOND_CLUSTER)),
         readme("limit-to-new", FOUR, &[Argument("--limit=pve4")], Cluster(FOUR, BOTH)),
         readme("free-again", FOUR, &[Addresses(BOTH), FREE], Unchanged),
     ],
@@ -184,11 +189,17 @@ pub(super) const ROLES: &[Series] = &[
         readme("add-host-throttled", THREE, &[AddHost, TaskKeyword(JOIN, "throttle: 1")], Cluster(THREE, MANAGEMENT)),
     ],
     &[
-        once("library-reversed", THREE, &[Library, REVERSED], Refused(SECOND_CLUSTER)),
         readme("library-free-become", THREE, &[Library, FREE, Become, Addresses(DEDICATED)], Cluster(THREE, DEDICATED)),
+        readme("library-new-first-host", NEW_NODE_FIRST, &[Library, SERIAL], Refused(SECOND_CLUSTER)),
         readme("library-serial-aliases", FOUR, &[Library, SERIAL, Aliases], Cluster(FOUR, DEDICATED)),
     ],
     &[
         once("library-no-run-once", THREE, &[Library, NO_RUN_ONCE, SeparatePlays, SERIAL], Incomplete(&[1], MANAGEMENT, SECOND_CLUSTER)),
+    ],
+    &[
+        readme("library-no-delegation", THREE, &[Library, NO_DELEGATION, SERIAL], Incomplete(&[1], MANAGEMENT, SECOND_CLUSTER)),
+    ],
+    &[
+        once("library-reversed-aliases", THREE, &[Library, REVERSED, Aliases], Cluster(THREE, MANAGEMENT)),
     ],
 ];

@@ -3,12 +3,12 @@
 //! Standalone nodes share no state, so they cannot see each other create a cluster. Instead, every node that gets the same
 //! results arrives at the same founder.
 
-use formats::corosync_conf::{LinkAddress, by_number};
+use formats::corosync_conf::{CorosyncConf, LinkAddress, by_number};
 use formats::facts::NodeFacts;
 use module_support::session::{links_or_default, own_address};
 
 use super::checked::{CheckedNode, CheckedNodes};
-use super::spec::Args;
+use super::spec::{Args, OtherHost};
 use crate::link_networks::{self, MemberLinks};
 
 /// Returns the reason why the cluster must not be created on this node, such as that a second one of its name could result.
@@ -22,6 +22,16 @@ pub(super) fn problem(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) ->
              member first in the inventory group",
             member.name()
         ));
+    }
+    if let Some((host, conf)) = other_member(args) {
+        let remedy = if conf.node(own_name).is_some() {
+            format!(
+                "if {own_name} was reinstalled, run sddc.pve.reinstate, and otherwise delegate the task to {host}"
+            )
+        } else {
+            format!("delegate it to {host}, or put a member first in the inventory group")
+        };
+        return Some(format!("{host} is already a member of {cluster:?}, {second_cluster}: {remedy}"));
     }
     if let Some(host) = &args.other_founder {
         return Some(format!(
@@ -45,6 +55,32 @@ pub(super) fn problem(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) ->
              {founder}, with delegate_to. To create the cluster on {own_name}, put its result first"
         )
     })
+}
+
+/// Returns a host without a preflight result that is in a cluster of the requested name, and its corosync.conf.
+fn other_member(args: &Args) -> Option<(&str, CorosyncConf)> {
+    args.other_hosts.iter().flatten().find_map(|(host, state)| {
+        let OtherHost::CorosyncConf(text) = state else { return None };
+        let conf = CorosyncConf::parse(text).ok()?;
+        (conf.cluster_name() == Some(&args.cluster_name)).then_some((host.as_str(), conf))
+    })
+}
+
+/// Describes the hosts that may be members of the cluster, because their state is unknown.
+pub(super) fn unknown_hosts(args: &Args) -> Vec<String> {
+    let describe = |(host, state): (&String, &OtherHost)| {
+        let reason = match state {
+            OtherHost::Error(reason) => reason.clone(),
+            OtherHost::CorosyncConf(text) => {
+                format!("its corosync.conf is invalid: {:#}", CorosyncConf::parse(text).err()?)
+            }
+        };
+        Some(format!(
+            "{host} may already be a member of {:?}, but cannot be checked ({reason})",
+            args.cluster_name
+        ))
+    };
+    args.other_hosts.iter().flatten().filter_map(describe).collect()
 }
 
 /// Returns the links of a new cluster's first node. Unless they were specified for it, the node uses the networks that

@@ -29,6 +29,8 @@ pub(super) struct Cluster<'a> {
     pub(super) issuer: &'a Issuer,
     pub(super) membership: MembershipState,
     pub(super) links: MemberLinks,
+    /// Whether it is known that no join will specify links of its own.
+    pub(super) are_links_final: bool,
 }
 
 /// The nodes that get a token. No token may be issued if there is a problem.
@@ -90,7 +92,7 @@ impl Joins {
         for gap in &gaps {
             let text = gap.describe(&name, &format!("the option \"link{}\" of pve_preflight", gap.number));
             // The option `links` of the join may still name the address.
-            if has_candidate(cluster, facts, &links, gap) {
+            if !cluster.are_links_final && has_candidate(cluster, facts, &links, gap) {
                 self.warnings.push(text)
             } else {
                 self.problems.push(text)

@@ -15,7 +15,7 @@ use super::spec::Args;
 use super::tokens::Issuer;
 use crate::create::{self, Request};
 use crate::join::check;
-use crate::link_networks::MemberLinks;
+use crate::link_networks::{self, MemberLinks};
 
 /// What the module does on this node.
 pub(super) struct Plan {
@@ -52,21 +52,36 @@ pub(super) fn plan(
     checked: &CheckedNodes,
     args: &Args,
 ) -> Result<Plan, Refusal> {
-    let cluster = plan_cluster(facts, checked, args).map_err(|problems| Refusal {
+    let cannot_create = |problems| Refusal {
         summary: format!("node {:?} cannot create cluster {:?}", facts.node, args.cluster_name),
         problems,
-    })?;
-    let joins = joiners::plan(&before_joins(facts, issuer, &cluster), checked);
+    };
+    let cluster = plan_cluster(facts, checked, args).map_err(cannot_create)?;
+    let joins = joiners::plan(&before_joins(facts, issuer, &cluster, args), checked);
     let problems = [&checked.problems[..], &joins.problems].concat();
     if !problems.is_empty() {
         return Err(Refusal { summary: format!("cannot form cluster {:?}", args.cluster_name), problems });
     }
-    let warnings = [differences(facts, args), joins.warnings].concat();
+    let unknown_hosts = match cluster {
+        ClusterPlan::Create { .. } => founder::unknown_hosts(args),
+        ClusterPlan::Exists => Vec::new(),
+    };
+    // A task without results has always created the cluster regardless of the other hosts.
+    if let (Some(problem), Some(_)) = (unknown_hosts.first(), &args.preflight_results) {
+        let problem = format!("{problem}: make it reachable, or remove it from the inventory group");
+        return Err(cannot_create(vec![problem]));
+    }
+    let warnings = [unknown_hosts, differences(facts, args), joins.warnings].concat();
     Ok(Plan { cluster, joiners: joins.joiners, unneeded_tokens: issuer.unneeded.clone(), warnings })
 }
 
 /// Describes the cluster that the nodes will join.
-fn before_joins<'a>(facts: &'a NodeFacts, issuer: &'a Issuer, plan: &ClusterPlan) -> Cluster<'a> {
+fn before_joins<'a>(
+    facts: &'a NodeFacts,
+    issuer: &'a Issuer,
+    plan: &ClusterPlan,
+    args: &Args,
+) -> Cluster<'a> {
     let mut links = MemberLinks::of_member(facts);
     let membership = match plan {
         ClusterPlan::Create { request, conf } => {
@@ -81,7 +96,7 @@ fn before_joins<'a>(facts: &'a NodeFacts, issuer: &'a Issuer, plan: &ClusterPlan
             facts.cluster.as_ref().and_then(parse).unwrap_or_default()
         }
     };
-    Cluster { facts, issuer, membership, links }
+    Cluster { facts, issuer, membership, links, are_links_final: args.are_links_final }
 }
 
 fn plan_cluster(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) -> Result<ClusterPlan, Vec<String>> {
@@ -109,6 +124,11 @@ fn plan_creation(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) -> Resu
     let links = founder::links(facts, checked, args)?;
     let mut problems: Vec<String> = create::name_problem(&args.cluster_name).into_iter().collect();
     problems.extend(check::node_problems(facts, &links, true));
+    // A caller that uses the nodes' locks has run the check itself.
+    if args.claim.is_none() && !checked.nodes.iter().any(|node| node.ignores(link_networks::CHECK_ID)) {
+        let shared = link_networks::shared_network(facts, &by_number(&links));
+        problems.extend(shared.map(|shared| format!("{shared}: {}", link_networks::SHARED_NETWORK_REMEDY)));
+    }
     if args.votes == 0 {
         problems.push(
             "the first node needs at least one vote, otherwise the cluster can never have quorum".to_owned(),

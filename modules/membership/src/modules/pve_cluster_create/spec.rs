@@ -27,7 +27,8 @@ pub struct Args {
     /// of its guests, links, version or clock, or because of the state of the cluster or of sshd on this node.
     ///
     /// The cluster is not created if one of these nodes is already a member. If the task runs on several nodes, only the
-    /// first of them may create it.
+    /// first of them may create it. Unless the results cover several nodes and the play runs on all of its hosts at once,
+    /// the cluster is not created either if another host of the play is a member or cannot be reached.
     #[option(max_items = limits::NODES, version_added = "1.3.0")]
     pub preflight_results: Option<Vec<Map<String, Value>>>,
     /// Set by the action plugin to another host of this play that creates the cluster or is a member of it.
@@ -40,6 +41,12 @@ pub struct Args {
     /// first to arrive.
     #[option(internal, kind = Dict)]
     pub own_preflight: Option<OwnPreflight>,
+    /// Set by the action plugin to what it has learnt from the hosts that have no usable preflight result in this play.
+    #[option(internal, kind = Dict)]
+    pub other_hosts: Option<BTreeMap<String, OtherHost>>,
+    /// Set by the action plugin if no join task of this play has the option `links`, so that the links are final.
+    #[option(internal, default = false)]
+    pub are_links_final: bool,
     /// V(locked) and V(unlocked) are the former interface of C(pve_node_lock).
     #[option(internal, default = "present")]
     pub state: State,
@@ -79,6 +86,16 @@ pub struct Args {
 pub struct OwnPreflight {
     pub ok: bool,
     pub links: Vec<LinkAddress>,
+}
+
+/// A host of the play that may be a member of the cluster.
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OtherHost {
+    /// The host is in a cluster, and has this corosync.conf.
+    CorosyncConf(String),
+    /// The host's state is unknown, for this reason.
+    Error(String),
 }
 
 /// The desired state.

@@ -125,6 +125,8 @@ fn routed_link_of_the_preflight_reaches_the_join() {
     let (member, joiner) = (cluster_on(&["10.89.0.11"]), with_address(node_with_host_key(), "10.99.0.12"));
     let unspecified = create(&member, &[preflight(&joiner)], true);
     assert!(unspecified["warnings"].to_string().contains("if the link is routed"), "{unspecified:?}");
+    let args = json!({"preflight_results": [preflight(&joiner)], "are_links_final": true});
+    assert_eq!(create_with(&member, args, true)["failed"], true);
     let created = create(&member, &[preflight_with(&joiner, json!({"link0": "10.99.0.12"}))], false);
     connect(&joiner, &member);
     let joined = call(&joiner, json!({"cluster_name": "oracle", "join_tokens": created["join_tokens"]}));
@@ -154,6 +156,24 @@ fn node_with_fewer_links_is_refused_before_the_cluster_is_created() {
         );
         assert!(!first.node().exists("/etc/pve/corosync.conf"));
     }
+}
+
+#[test]
+fn new_cluster_with_two_links_in_one_network_is_refused_unless_the_check_is_ignored() {
+    let first = with_address(first_node(), "10.89.0.21");
+    let both = json!({"link0": "10.89.0.11", "link1": "10.89.0.21"});
+    let with = |option: &str, value: Value| {
+        let mut args = both.clone();
+        args[option] = value;
+        preflight_with(&first, args)
+    };
+    let reason = "links 0 and 1 are both in 10.89.0.0/24";
+    let checked = with("purpose", json!("create"));
+    assert!(checked["ok"] == false && checked["msg"].as_str().unwrap().contains(reason), "{checked}");
+    let refused = create(&first, &[with("purpose", json!("join"))], false);
+    assert!(refused["failed"] == true && refused["msg"].as_str().unwrap().contains(reason), "{refused:?}");
+    let created = create(&first, &[with("ignore", json!(["link-networks"]))], false);
+    assert_eq!(links_of(&first, "pve1"), ["10.89.0.11", "10.89.0.21"], "{created:?}");
 }
 
 #[test]

@@ -97,3 +97,40 @@ fn second_host_with_the_name_of_the_first_is_refused() {
         create(&fresh_node("pve", "10.88.0.11"), &[preflight(&fresh_node("pve", "10.88.0.12"))], false);
     assert!(refused["msg"].as_str().unwrap().contains("two nodes are named \"pve\""), "{refused:?}");
 }
+
+#[test]
+fn cluster_is_not_created_if_a_host_without_a_result_is_or_may_be_a_member() {
+    let member = json!({"corosync_conf": conf_with_second_node()});
+    let unreachable = json!({"error": "no route to host"});
+    for (number, other, reason) in [
+        (2, &member, "server is already a member of \"oracle\", but this task runs on pve3"),
+        (1, &member, "if pve2 was reinstalled, run sddc.pve.reinstate"),
+        (2, &unreachable, "server may already be a member of \"oracle\", but cannot be checked (no route"),
+        (2, &json!({"corosync_conf": "totem {"}), "its corosync.conf is invalid"),
+    ] {
+        for check_mode in [true, false] {
+            let new = &nodes()[number];
+            let args = json!({"preflight_results": [preflight(new)], "other_hosts": {"server": other}});
+            let refused = create_with(new, args, check_mode);
+            assert!(refused["msg"].as_str().unwrap().contains(reason), "{refused:?}");
+            assert!(!new.node().exists("/etc/pve/corosync.conf"));
+        }
+    }
+}
+
+#[test]
+fn other_hosts_do_not_stop_another_cluster_a_member_or_a_task_without_results() {
+    let [first, second, third] = nodes();
+    let other_cluster =
+        json!({"server": {"corosync_conf": conf_with_second_node().replace("oracle", "test")}});
+    let args = json!({"preflight_results": [preflight(&first)], "other_hosts": other_cluster});
+    assert_eq!(create_with(&first, args, false)["changed"], true);
+
+    let unreachable = json!({"server": {"error": "no route to host"}});
+    let args = json!({"preflight_results": [preflight(&second)], "other_hosts": unreachable});
+    assert!(create_with(&first, args, false)["join_tokens"]["pve2"].is_string());
+
+    let created = create_with(&third, json!({"other_hosts": unreachable}), false);
+    assert_eq!(created["changed"], true);
+    assert!(created["warnings"].to_string().contains("server may already be a member"), "{created:?}");
+}
