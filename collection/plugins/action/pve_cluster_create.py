@@ -11,10 +11,7 @@ from typing import Any
 
 from ansible import constants
 from ansible_collections.sddc.pve.plugins.plugin_utils import _other_hosts
-from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import (
-    enclosing_blocks,
-    hosts_of_play,
-)
+from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import enclosing_blocks
 from ansible_collections.sddc.pve.plugins.plugin_utils._binary import BinaryAction
 from ansible_collections.sddc.pve.plugins.plugin_utils._formation import (
     founder_record,
@@ -80,25 +77,32 @@ class ActionModule(BinaryAction):
         if nodes and are_links_final(task):
             arguments["are_links_final"] = True
 
-        # Otherwise the results may be only those of one host, or of the hosts that happen to be running.
-        lists_all_nodes = len(nodes) > 1 and set(hosts_of_play(task)) <= set(task_vars["ansible_play_batch"])
+        is_separate = _other_hosts.is_separate_group(task, task_vars, nodes)
+        related = [] if is_separate else _other_hosts.related_hosts(task, task_vars["groups"], host)
+        checked = _other_hosts.preflights(task, related)
+        name = str(task.args.get("cluster_name"))
+        if member := next((other for other in related if checked[other].get("member_of") == name), None):
+            return {**arguments, "other_founder": member}
+
         # The module's own choice from the results does not depend on which host is the fastest.
         module_chooses = len(nodes) > 1 and self._runs_on_every_host(task_vars)
         candidate = nodes[0] if module_chooses else host
-        records = [founder_record(task, node) for node in sorted(nodes)] if lists_all_nodes else []
-        founders = (record.propose(candidate) for record in records or [founder_record(task)])
+        records = [founder_record(task, node) for node in sorted(nodes) if is_separate] or [
+            founder_record(task)
+        ]
+        founders = (record.propose(candidate) for record in records)
         if other_founder := next((founder for founder in founders if founder != candidate), None):
             return {**arguments, "other_founder": other_founder}
         if not module_chooses:
             arguments["is_only_founder"] = True
-        if not lists_all_nodes and (other_hosts := self._ask_other_hosts(host, task_vars)):
+        if other_hosts := self._ask(_other_hosts.unknown_hosts(task, checked), host, task_vars):
             arguments["other_hosts"] = other_hosts
         return arguments
 
-    def _ask_other_hosts(self, host: str, task_vars: Mapping[str, Any]) -> dict[str, dict[str, str]]:
+    def _ask(
+        self, unknown: Mapping[str, str | None], host: str, task_vars: Mapping[str, Any]
+    ) -> dict[str, Any]:
         """Return the state of the hosts that may be members, unless this host is in a cluster itself."""
-        related = _other_hosts.related_hosts(self._task, task_vars["groups"], host)
-        unknown = _other_hosts.unknown_hosts(self._task, related)
         command = f"test -e {_other_hosts.COROSYNC_CONF}"
         if not unknown or self._low_level_execute_command(command, sudoable=False)["rc"] == 0:
             return {}

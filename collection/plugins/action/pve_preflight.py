@@ -25,30 +25,26 @@ class ActionModule(BinaryAction):
     """Action plugin for pve_preflight."""
 
     def _run_module(self, task_vars: dict[str, Any]) -> dict[str, Any]:
-        """Run the module. If the node is a member, no other host of the play may create the cluster."""
+        """Run the module, and record what pve_cluster_create needs to know about the host."""
         if not is_users_task(task_vars):
             return super()._run_module(task_vars)
         host = target_host(self._task, task_vars)
+        record = preflight_record(self._task, host)
         try:
             result = super()._run_module(task_vars)
         except AnsibleConnectionFailure as error:
-            self._record(host, {"failed": True, "msg": str(error)})
+            reason = " ".join(str(error).split())[:MAX_ERROR_LENGTH]
+            record.replace(json.dumps({"ok": False, "links": [], "error": reason}))
             # The message is all that pve_cluster_create learns about an unreachable host.
             raise AnsibleConnectionFailure(f"{host}: {error}") from None
-        self._record(host, result)
+        summary = {"ok": bool(result.get("ok", not result.get("failed"))), "links": result.get("links", [])}
         if name := result.get("node"):
             node_name_record(host).replace(name)
-            founder = founder_record(self._task)
-            if result.get("is_member"):
-                founder.propose(host)
-            elif founder.read() == host:
-                # The play has reset the node since its last check.
+            summary["member_of"] = (
+                str(self._task.args.get("cluster_name")) if result.get("is_member") else None
+            )
+            if not result.get("is_member") and (founder := founder_record(self._task)).read() == host:
+                # The play may have reset the node.
                 founder.remove()
+        record.replace(json.dumps(summary))
         return result
-
-    def _record(self, host: str, result: dict[str, Any]) -> None:
-        """Record what pve_cluster_create needs to know about a result that it is not given."""
-        summary = {"ok": bool(result.get("ok", not result.get("failed"))), "links": result.get("links", [])}
-        if not result.get("node"):
-            summary["error"] = " ".join(str(result.get("msg")).split())[:MAX_ERROR_LENGTH]
-        preflight_record(self._task, host).replace(json.dumps(summary))

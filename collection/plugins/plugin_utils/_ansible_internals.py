@@ -72,19 +72,23 @@ def connection_to(task: Any, host: str, password: str | None) -> Iterator[Any]:
     manager = task.get_variable_manager()
     variables = manager.get_vars(play=task.get_play(), host=manager._inventory.get_host(host), task=task)
     templar = Templar(task.get_loader(), variables)
-    undelegated = task.copy()
-    undelegated.delegate_to = None
+    own = task.copy()
+    own.delegate_to = None
+    # The task's keywords have been evaluated for its own host, unlike those of its source and parents.
+    for keyword in ("connection", "port", "remote_user"):
+        source = (task._ds or {}).get(keyword, getattr(task._parent, keyword))
+        setattr(own, keyword, templar.template(source))
     context = PlayContext(task.get_play(), {"conn_pass": password})
-    context = context.set_task_and_variable_override(undelegated, variables, templar)
+    context = context.set_task_and_variable_override(own, variables, templar)
     context.post_validate(templar)
     context.remote_addr = context.remote_addr or host
-    name = templar.template(variables.get("ansible_connection")) or task.connection
+    name = templar.template(variables.get("ansible_connection")) or own.connection
     # With its full name, the plugin is not replaced by that of a strategy such as Mitogen.
     connection = connection_loader.get(name if "." in name else f"ansible.legacy.{name}", context)
     if connection is None:
         raise AnsibleConnectionFailure(f"the connection plugin {name} was not found")
     # The task's `timeout` and `retries` are not meant for the connection.
-    keywords = {**task.dump_attrs(), "timeout": context.timeout, "password": password or None}
+    keywords = {**own.dump_attrs(), "timeout": context.timeout, "password": password or None}
     del keywords["retries"]
     connection.set_options(
         task_keys=keywords, var_options=connection._resolve_option_variables(variables, templar)

@@ -67,9 +67,9 @@ class Record:
 
 
 def founder_record(task: Any, node: str | None = None) -> Record:
-    """Return the record of the host that creates the task's cluster in this play, or is a member of it.
+    """Return the record of the only host that may create the task's cluster in this play.
 
-    If the task lists all of the cluster's nodes, there is a record for each `node` instead.
+    If the play may form a cluster from each of several groups, there is a record for each `node` instead.
     """
     return Record("founder", task_id(task.get_play()), str(task.args.get("cluster_name")), node)
 
@@ -77,7 +77,8 @@ def founder_record(task: Any, node: str | None = None) -> Record:
 def preflight_record(task: Any, host: str) -> Record:
     """Return the record of a host's latest preflight in this play, as JSON.
 
-    It has the fields `ok` and `links`, and `error` if the preflight did not reveal the node's state.
+    It has the fields `ok` and `links`. If the node was examined, `member_of` is the name of the cluster that
+    was checked, or null if the node is not in it. If the host was unreachable, `error` is the reason.
     """
     return Record("preflight", task_id(task.get_play()), host)
 

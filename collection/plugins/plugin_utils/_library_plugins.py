@@ -39,15 +39,17 @@ import sys
 import types
 
 from ansible.plugins.action.normal import ActionModule
+from ansible.plugins.loader import module_loader
 from ansible.release import __version__
 
-# With an older ansible-core, the module runs without the plugin.
-if [int(number) for number in __version__.split(".")[:2]] >= [2, 19]:
-    directory = os.path.join(os.path.dirname(os.path.abspath(__file__)), "{package}")
-    # Each role has its own copy.
-    name = "sddc_pve_" + os.fsencode(directory).hex()
-    sys.modules.setdefault(name, types.ModuleType(name)).__path__ = [directory]
-    ActionModule = importlib.import_module(name + ".{plugin}").ActionModule
+here = os.path.dirname(os.path.realpath(__file__))
+module = os.path.realpath(module_loader.find_plugin("{module}") or "/")
+# The plugin applies to all roles, so Ansible may have found the module of another role, from another release.
+is_own_module = module.startswith(os.path.realpath(os.path.join(here, "..", "library")) + os.sep)
+if is_own_module and [int(number) for number in __version__.split(".")[:2]] >= [2, 19]:
+    name = "sddc_pve_" + os.fsencode(here).hex()
+    sys.modules.setdefault(name, types.ModuleType(name)).__path__ = [os.path.join(here, "{package}")]
+    ActionModule = importlib.import_module(name + "._{plugin}").ActionModule
 """
 )
 
@@ -76,7 +78,7 @@ def plan_changes(library: Path, modules: list[str]) -> dict[Path, str | None]:
     stubs = {name: plugin for name, plugin in PLUGINS.items() if name in modules}
     wanted = {directory / PACKAGE / name: text for name, text in package_files().items() if stubs}
     for name, plugin in stubs.items():
-        wanted[directory / f"{name}.py"] = STUB.format(package=PACKAGE, plugin=plugin)
+        wanted[directory / f"{name}.py"] = STUB.format(module=name, package=PACKAGE, plugin=plugin)
     present = [*filter(is_stub, directory.glob("pve_*.py")), *(directory / PACKAGE).glob("*.py")]
     changes: dict[Path, str | None] = {path: None for path in present if path not in wanted}
     return changes | {path: text for path, text in wanted.items() if text_of(path) != text}
@@ -107,7 +109,8 @@ def package_files() -> dict[str, str]:
     """Return the text of each file in the package, with imports that refer to the package itself."""
     here = Path(__file__).parent
     sources = {name: here / f"{file}.py" for name, file in UTILITIES.items()}
-    sources |= {name: here.parent / "action" / f"{name}.py" for name in PLUGINS.values()}
+    # Ansible also searches the subdirectories of a configured path, and must not find a plugin there.
+    sources |= {f"_{name}": here.parent / "action" / f"{name}.py" for name in PLUGINS.values()}
     return {
         f"{name}.py": COLLECTION_IMPORT.sub("from .", path.read_text(encoding="utf-8"))
         for name, path in sources.items()

@@ -15,7 +15,11 @@ from typing import TYPE_CHECKING, Any
 
 from ansible.errors import AnsibleError
 from ansible_collections.sddc.pve.plugins.plugin_utils._ansible_internals import connection_to, hosts_of_play
-from ansible_collections.sddc.pve.plugins.plugin_utils._formation import preflight_record, standalone_record
+from ansible_collections.sddc.pve.plugins.plugin_utils._formation import (
+    node_name_record,
+    preflight_record,
+    standalone_record,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -40,20 +44,38 @@ def related_hosts(task: Any, groups: Mapping[str, list[str]], founder: str) -> l
     return [host for host in dict.fromkeys(in_group + in_play) if host != founder]
 
 
-def unknown_hosts(task: Any, hosts: list[str]) -> dict[str, str | None]:
-    """Return the hosts whose state is not known in this play, each with its error if its preflight failed."""
-    unknown: dict[str, str | None] = {}
-    for host in hosts:
-        preflight = preflight_record(task, host).read()
-        if preflight is None and not standalone_record(task, host).read():
-            unknown[host] = None
-        elif preflight and (error := json.loads(preflight).get("error")):
-            unknown[host] = error
-    return unknown
+def is_separate_group(task: Any, task_vars: Mapping[str, Any], nodes: list[str]) -> bool:
+    """Return whether the nodes are those of one inventory group, in a play that may form several clusters.
+
+    With `serial` or `--limit`, they could merely be the hosts that happen to be running.
+    """
+    is_limited = {*hosts_of_play(task)} != {*task_vars["ansible_play_hosts_all"]}
+    is_serial = {*task_vars["ansible_play_batch"]} != {*task_vars["ansible_play_hosts"]}
+    if len(nodes) <= 1 or is_limited or is_serial:
+        return False
+    groups = task_vars["groups"]
+    for hosts in (hosts for hosts in groups.values() if len(hosts) == len(nodes)):
+        if {node_name_record(host).read() for host in hosts} == set(nodes):
+            return not set(hosts) & set(groups.get(GROUP, []))
+    return False
+
+
+def preflights(task: Any, hosts: list[str]) -> dict[str, dict[str, Any]]:
+    """Return the record of each host's preflight in this play, which is empty if it has had none."""
+    return {host: json.loads(preflight_record(task, host).read() or "{}") for host in hosts}
+
+
+def unknown_hosts(task: Any, checked: Mapping[str, Mapping[str, Any]]) -> dict[str, str | None]:
+    """Return the hosts whose state is not known in this play, each with the reason if it was unreachable."""
+    return {
+        host: preflight.get("error")
+        for host, preflight in checked.items()
+        if "member_of" not in preflight and not standalone_record(task, host).read()
+    }
 
 
 def ask(task: Any, hosts: Mapping[str, str | None], password: str | None) -> dict[str, dict[str, str]]:
-    """Return the corosync.conf of each host that has one. Stop at the first host that does not answer."""
+    """Return the corosync.conf of each host that has one, and the error of each that does not answer."""
     states = {}
     for host, known_error in hosts.items():
         state = {"error": known_error} if known_error else read_conf(task, host, password)
@@ -61,7 +83,8 @@ def ask(task: Any, hosts: Mapping[str, str | None], password: str | None) -> dic
             standalone_record(task, host).replace("yes")
             continue
         states[host] = state
-        if "error" in state:
+        # The module then refuses, whatever the remaining hosts say.
+        if "error" in state and task.args.get("preflight_results") is not None:
             break
     return states
 

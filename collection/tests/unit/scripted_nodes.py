@@ -30,13 +30,14 @@ from ansible.plugins.connection.local import Connection as Local, DOCUMENTATION
 
 class Connection(Local):
     def exec_command(self, cmd, in_data=None, sudoable=True):
-        host, args = self._play_context.remote_addr, json.loads(in_data or "{}")
+        context = self._play_context
+        host, args = context.remote_addr, json.loads(in_data or "{}")
         script = json.loads(pathlib.Path("script.json").read_text())
         if host in script["offline"]:
             raise AnsibleConnectionFailure("no route to host")
         module = args.get("_ansible_module_name", "").rpartition(".")[2]
         if "corosync.conf" in cmd:
-            module, args = "corosync.conf", {"password": self._play_context.password}
+            module, args = "corosync.conf", {"password": context.password, "user": context.remote_user}
         with open("calls.jsonl", "a") as calls:
             calls.write(json.dumps([module, host, args]) + "\\n")
         if module == "corosync.conf":

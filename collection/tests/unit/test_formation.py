@@ -60,7 +60,8 @@ def test_delegated_task_learns_the_outcome_of_the_founders_own_preflight(play):
     failed = {"pve_preflight pve1": {"failed": True, "node": "pve1", "ok": False, "links": [{"number": 1}]}}
     run = play([PREFLIGHT, create(delegate_to="pve1")], failed)
     assert (
-        run.arguments("pve_cluster_create", "own_preflight") == [{"ok": False, "links": [{"number": 1}]}] * 2
+        run.arguments("pve_cluster_create", "own_preflight")
+        == [{"ok": False, "links": [{"number": 1}], "member_of": None}] * 2
     )
 
 
@@ -106,19 +107,61 @@ def test_other_hosts_do_not_get_the_password_of_the_founder(play):
     assert run.arguments("corosync.conf", "password") == ["secret", None, None]
 
 
-def test_play_may_create_two_clusters_of_one_name_from_separate_lists_of_nodes(play):
-    def own_cluster(founder, other):
-        results = f"{{{{ ['{founder}', '{other}'] | map('extract', hostvars, 'checked') }}}}"
-        return create(results, when=f"inventory_hostname == '{founder}'")
+MEMBER = {"pve_preflight pve3": {"node": "pve3", "is_member": True}, "corosync.conf pve3": "totem {}"}
 
+
+def test_member_that_is_checked_after_a_refused_creation_still_prevents_the_next(play):
     tasks = [
-        PREFLIGHT,
-        own_cluster("pve1", "pve2"),
-        own_cluster("other", "pve3"),
-        own_cluster("pve3", "pve2"),
+        {**PREFLIGHT, "when": "inventory_hostname != 'pve3'"},
+        create([], delegate_to="pve1", run_once=True),
     ]
-    run = play(tasks, {"pve_preflight other": {"node": "other"}}, hosts="all")
-    assert founders(run) == {"pve1": True, "other": True, "pve3": "pve1"}
+    run = play([*tasks, PREFLIGHT, tasks[1]], MEMBER)
+    first, second = (args for module, _host, args in run.calls if module == "pve_cluster_create")
+    assert (list(first["other_hosts"]), second["other_founder"]) == (["pve3"], "pve3")
+
+
+@pytest.mark.parametrize(
+    ("preflight", "hosts"),
+    [({}, "proxmox_nodes"), ({"when": "inventory_hostname != 'pve3'"}, "proxmox_nodes"), ({}, "pve1,pve2")],
+    ids=["checked", "skipped", "not in the play"],
+)
+def test_member_is_found_although_the_results_list_only_the_new_nodes(play, preflight, hosts):
+    results = "{{ ['pve1', 'pve2'] | map('extract', hostvars, 'checked') }}"
+    run = play([PREFLIGHT | preflight, create(results, run_once=True)], MEMBER, hosts=hosts)
+    (args,) = (args for module, _host, args in run.calls if module == "pve_cluster_create")
+    assert args.get("other_founder") == "pve3" or "pve3" in args["other_hosts"]
+
+
+def test_unreachable_host_does_not_hide_a_member_from_a_task_without_results(play):
+    task = {"sddc.pve.pve_cluster_create": {"cluster_name": "prod"}}
+    run = play([task], MEMBER, offline=["pve2"], hosts="pve1")
+    assert list(run.arguments("pve_cluster_create", "other_hosts")[0]) == ["pve2", "pve3"]
+
+
+def test_host_whose_preflight_did_not_examine_it_is_asked(play):
+    run = play([PREFLIGHT, create(delegate_to="pve1")], {"pve_preflight pve3": {"node": None}})
+    assert "pve3" in asked_hosts(run)
+    assert run.arguments("pve_cluster_create", "other_hosts") == [None] * 3
+
+
+def test_other_hosts_are_reached_with_their_own_connection_and_user(play):
+    # The founder has no corosync.conf, unless the controller is a member of a cluster itself.
+    local = {"ansible.builtin.set_fact": {"ansible_connection": "local"}}
+    task = {"sddc.pve.pve_cluster_create": {}, "remote_user": "{{ inventory_hostname }}-admin"}
+    run = play([local, task], arguments=["--limit=pve1"])
+    assert run.arguments("corosync.conf", "user") == ["pve2-admin", "pve3-admin"]
+
+
+@pytest.mark.parametrize(("serial", "second"), [(0, True), (2, "a1")])
+def test_play_may_create_a_cluster_of_the_same_name_from_each_group(play, tmp_path, serial, second):
+    (tmp_path / "sites.ini").write_text("[a]\na1\na2\n[b]\nb1\nb2\n")
+    nodes = "groups[group_names[0]]"
+    task = create(
+        f"{{{{ {nodes} | map('extract', hostvars, 'checked') }}}}", when=f"inventory_hostname == {nodes}[0]"
+    )
+    results = {f"pve_preflight {host}": {"node": host} for host in ("a1", "a2", "b1", "b2")}
+    run = play([PREFLIGHT, task], results, arguments=["-i", "sites.ini"], hosts="a,b", serial=serial)
+    assert founders(run) == {"a1": True, "b1": second}
 
 
 @pytest.mark.parametrize(

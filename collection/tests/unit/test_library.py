@@ -53,7 +53,7 @@ class Project:
         paths = self.library.parent.rglob("*")
         return {path: (path.lstat().st_ino, path.lstat().st_mtime_ns) for path in paths}
 
-    def run_role(self, role, tasks, hosts=("localhost",)):
+    def run_role(self, role, tasks, hosts=("localhost",), earlier_roles=(), **settings):
         """Run tasks in a role, on a controller without the collection, and return the output."""
         shutil.rmtree(self.collection)
         (role / "tasks").mkdir()
@@ -63,12 +63,12 @@ class Project:
             "connection": "local",
             "gather_facts": False,
             "serial": 1,
-            "roles": [role.name],
+            "roles": [*earlier_roles, role.name],
         }
         (self.root / "own.yml").write_text(json.dumps([play]))
         return subprocess.run(
             [sys.executable, "-m", "ansible", "playbook", "-v", "-i", ",".join(hosts) + ",", "own.yml"],
-            env={"PATH": os.environ["PATH"], "HOME": str(self.root), "LC_ALL": "C.UTF-8"},
+            env={"PATH": os.environ["PATH"], "HOME": str(self.root), "LC_ALL": "C.UTF-8", **settings},
             cwd=self.root,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -117,20 +117,28 @@ def test_four_modules_are_small_and_work_in_a_clone_without_the_collection(proje
         assert option in call(shutil.copy(library / name, project.root), "--argspec")["argument_spec"]
 
 
-def test_copied_modules_know_the_play_without_the_collection(project):
-    (project.binaries / "pve").write_text('#!/bin/sh\necho "{\\"given\\": $(cat "$1")}"\n')
+ECHO = '#!/bin/sh\necho "{\\"given\\": $(cat "$1")}"\n'
+CREATE = [
+    {"pve_cluster_create": {"cluster_name": "prod"}, "register": "created"},
+    {"debug": {"msg": "{{ inventory_hostname }} yields to {{ created.given.other_founder | d('none') }}"}},
+]
+
+
+@pytest.mark.parametrize("settings", [{}, {"ANSIBLE_ACTION_PLUGINS": "roles/clone/action_plugins"}], ids=str)
+def test_copied_modules_know_the_play_without_the_collection(project, settings):
+    (project.binaries / "pve").write_text(ECHO)
     project.write(FOUR)
-    tasks = [
-        {"pve_cluster_create": {"cluster_name": "prod"}, "register": "created"},
-        {
-            "debug": {
-                "msg": "{{ inventory_hostname }} yields to {{ created.given.other_founder | d('none') }}"
-            }
-        },
-    ]
-    output = project.run_role(project.clone().parent, tasks, ["first", "second"])
+    output = project.run_role(project.clone().parent, CREATE, ["first", "second"], **settings)
     assert "first yields to none" in output, output
     assert "second yields to first" in output, output
+
+
+def test_module_of_another_role_gets_no_arguments_from_the_plugins(project):
+    project.write(FOUR)
+    (project.root / "roles/old/library").mkdir(parents=True)
+    (project.root / "roles/old/library/pve_cluster_create").write_text(f"{ECHO}exit\n\0")
+    output = project.run_role(project.library.parent, CREATE, ["first", "second"], earlier_roles=["old"])
+    assert "second yields to none" in output, output
 
 
 def test_action_plugins_follow_their_modules_and_never_replace_those_of_the_user(project):

@@ -19,9 +19,9 @@ const VALIDATE: &str = "sddc.pve.pve_cluster_validate";
 /// What the hosts have found out about the clusters that they form.
 #[derive(Default)]
 pub struct Formation {
-    /// The host that creates each cluster in the current play, or is a member of it.
+    /// The only host that may create each cluster in the current play.
     founders: BTreeMap<String, String>,
-    /// The fields `ok` and `links` of each host's latest preflight in the current play.
+    /// The record of each host's latest preflight in the current play.
     preflights: BTreeMap<String, Json>,
     /// The name that each host's node has reported.
     node_names: BTreeMap<String, String>,
@@ -51,33 +51,30 @@ impl Formation {
         let host = &action.host;
         match reply {
             Reply::Unreachable(message) => {
-                self.record_failure(host, message);
+                self.preflights.insert(host.clone(), json!({"ok": false, "links": [], "error": message}));
                 *message = format!("{host}: {message}");
             }
             Reply::Result(result) => {
                 let is_ok = result.get("ok").map_or(!is_set(result, "failed"), |ok| ok == true);
                 let links = result.get("links").cloned().unwrap_or_else(|| json!([]));
-                let Some(name) = result.get("node").and_then(Json::as_str) else {
-                    let message = result.get("msg").and_then(Json::as_str).unwrap_or("None");
-                    return self.record_failure(host, message);
-                };
-                self.preflights.insert(host.clone(), json!({"ok": is_ok, "links": links}));
-                self.node_names.insert(host.clone(), name.to_owned());
-                let cluster = cluster_name(&action.args);
-                if is_set(result, "is_member") {
-                    self.founders.entry(cluster).or_insert_with(|| host.clone());
-                } else if self.founders.get(&cluster) == Some(host) {
-                    self.founders.remove(&cluster);
+                let mut summary = json!({"ok": is_ok, "links": links});
+                if let Some(name) = result.get("node").and_then(Json::as_str) {
+                    self.node_names.insert(host.clone(), name.to_owned());
+                    let is_member = is_set(result, "is_member");
+                    summary["member_of"] =
+                        action.args.get("cluster_name").filter(|_| is_member).cloned().into();
+                    let cluster = cluster_name(&action.args);
+                    if !is_member && self.founders.get(&cluster) == Some(host) {
+                        self.founders.remove(&cluster);
+                    }
                 }
+                self.preflights.insert(host.clone(), summary);
             }
         }
     }
 
-    fn record_failure(&mut self, host: &str, message: &str) {
-        self.preflights.insert(host.to_owned(), json!({"ok": false, "links": [], "error": message}));
-    }
-
-    /// Every host of a simulated play runs the preflight in one batch, and no join specifies links.
+    /// Every host of a simulated play runs the preflight in one batch, and no join specifies links. A host whose preflight
+    /// has failed without examining it counts as standalone.
     fn add_creation_arguments(
         &mut self,
         action: &mut Action,
@@ -91,6 +88,12 @@ impl Formation {
             action.args.insert("own_preflight".into(), preflight.clone());
         }
         action.args.insert("are_links_final".into(), true.into());
+        let others = || self.preflights.iter().filter(|(host, _)| **host != action.host);
+        let name = action.args.get("cluster_name");
+        if let Some((member, _)) = others().find(|(_, preflight)| preflight.get("member_of") == name) {
+            action.args.insert("other_founder".into(), member.as_str().into());
+            return Ok(());
+        }
         let results = action.args.get("preflight_results").map(list).unwrap_or_default();
         let module_chooses = results.len() > 1 && runs_on_every_host(task, scope)?;
         let candidate =
@@ -103,9 +106,8 @@ impl Formation {
         if !module_chooses {
             action.args.insert("is_only_founder".into(), true.into());
         }
-        let mut others = self.preflights.iter().filter(|(host, _)| **host != action.host);
         if let Some((host, error)) =
-            others.find_map(|(host, preflight)| Some((host, preflight.get("error")?)))
+            others().find_map(|(host, preflight)| Some((host, preflight.get("error")?)))
         {
             action.args.insert("other_hosts".into(), json!({host: {"error": error}}));
         }

@@ -107,7 +107,7 @@ def test_inventory_of_the_variable_manager_and_resolve_option_variables():
         {"hosts": "all", "remote_user": "ops", "vars": {"address": "192.0.2.2"}}, manager, loader
     )
     task = Task(block=Block(play=play))
-    task._variable_manager, task._loader, task.connection = manager, loader, "ssh"
+    task._variable_manager, task._loader, task._ds = manager, loader, {"connection": "ssh"}
     assert internals.hosts_of_play(task) == ["own", "excluded"]
     with internals.connection_to(task, "excluded", "secret") as connection:
         options = [connection.get_option(name) for name in ("host", "remote_user", "password")]

@@ -76,7 +76,8 @@ pub(super) fn unknown_hosts(args: &Args) -> Vec<String> {
             }
         };
         Some(format!(
-            "{host} may already be a member of {:?}, but cannot be checked ({reason})",
+            "{host} may already be a member of {:?}, but cannot be checked ({reason}): make it reachable, or remove it \
+             from the inventory group",
             args.cluster_name
         ))
     };

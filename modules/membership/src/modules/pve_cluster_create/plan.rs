@@ -15,7 +15,7 @@ use super::spec::Args;
 use super::tokens::Issuer;
 use crate::create::{self, Request};
 use crate::join::check;
-use crate::link_networks::{self, MemberLinks};
+use crate::link_networks::{self, CHECK_ID, MemberLinks, SHARED_NETWORK_REMEDY};
 
 /// What the module does on this node.
 pub(super) struct Plan {
@@ -62,17 +62,28 @@ pub(super) fn plan(
     if !problems.is_empty() {
         return Err(Refusal { summary: format!("cannot form cluster {:?}", args.cluster_name), problems });
     }
-    let unknown_hosts = match cluster {
-        ClusterPlan::Create { .. } => founder::unknown_hosts(args),
-        ClusterPlan::Exists => Vec::new(),
-    };
-    // A task without results has always created the cluster regardless of the other hosts.
-    if let (Some(problem), Some(_)) = (unknown_hosts.first(), &args.preflight_results) {
-        let problem = format!("{problem}: make it reachable, or remove it from the inventory group");
-        return Err(cannot_create(vec![problem]));
+    let mut risks = risks(facts, checked, args, &cluster);
+    // A task without results has always created the cluster despite these.
+    if args.preflight_results.is_some() && !risks.is_empty() {
+        return Err(cannot_create(risks));
     }
-    let warnings = [unknown_hosts, differences(facts, args), joins.warnings].concat();
+    risks.extend(differences(facts, args));
+    let warnings = [risks, joins.warnings].concat();
     Ok(Plan { cluster, joiners: joins.joiners, unneeded_tokens: issuer.unneeded.clone(), warnings })
+}
+
+/// Returns what could make a new cluster a duplicate, or less redundant than it seems.
+fn risks(facts: &NodeFacts, checked: &CheckedNodes, args: &Args, plan: &ClusterPlan) -> Vec<String> {
+    let ClusterPlan::Create { request, .. } = plan else { return Vec::new() };
+    let mut risks = founder::unknown_hosts(args);
+    // A caller that uses the nodes' locks has run the check itself.
+    if args.claim.is_none() && !checked.nodes.iter().any(|node| node.ignores(CHECK_ID)) {
+        let shared = link_networks::shared_network(facts, &by_number(&request.links));
+        risks.extend(shared.map(|shared| {
+            format!("{shared}: {SHARED_NETWORK_REMEDY}. To accept it, let pve_preflight ignore {CHECK_ID}")
+        }));
+    }
+    risks
 }
 
 /// Describes the cluster that the nodes will join.
@@ -124,11 +135,6 @@ fn plan_creation(facts: &NodeFacts, checked: &CheckedNodes, args: &Args) -> Resu
     let links = founder::links(facts, checked, args)?;
     let mut problems: Vec<String> = create::name_problem(&args.cluster_name).into_iter().collect();
     problems.extend(check::node_problems(facts, &links, true));
-    // A caller that uses the nodes' locks has run the check itself.
-    if args.claim.is_none() && !checked.nodes.iter().any(|node| node.ignores(link_networks::CHECK_ID)) {
-        let shared = link_networks::shared_network(facts, &by_number(&links));
-        problems.extend(shared.map(|shared| format!("{shared}: {}", link_networks::SHARED_NETWORK_REMEDY)));
-    }
     if args.votes == 0 {
         problems.push(
             "the first node needs at least one vote, otherwise the cluster can never have quorum".to_owned(),

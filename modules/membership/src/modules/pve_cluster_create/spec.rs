@@ -27,8 +27,8 @@ pub struct Args {
     /// of its guests, links, version or clock, or because of the state of the cluster or of sshd on this node.
     ///
     /// The cluster is not created if one of these nodes is already a member. If the task runs on several nodes, only the
-    /// first of them may create it. Unless the results cover several nodes and the play runs on all of its hosts at once,
-    /// the cluster is not created either if another host of the play is a member or cannot be reached.
+    /// first of them may create it. Nor is it created if another host of the play is a member or cannot be reached, even
+    /// if C(--limit) excludes that host.
     #[option(max_items = limits::NODES, version_added = "1.3.0")]
     pub preflight_results: Option<Vec<Map<String, Value>>>,
     /// Set by the action plugin to another host of this play that creates the cluster or is a member of it.
