@@ -1,7 +1,7 @@
 ---
-# Confirms in one line that the cluster is healthy, or lists the problems: root causes first, each one once and with its remedy. Fails on any
-# finding more severe than a warning. The only change it makes is that each member writes under /etc/pve/priv/sddc-pve-seen, for the other
-# members to read.
+# Confirms that the cluster is healthy and says which failures it survives, or lists the problems: root causes first, each one once and with
+# its remedy. Fails on any finding more severe than a warning. The only change it makes is that each member writes under
+# /etc/pve/priv/sddc-pve-seen, for the other members to read.
 #   ansible-playbook -i hosts.ini sddc.pve.check [-e pve_ignore_checks=no-former-members,node-off:node4]
 # An unhealthy node is rechecked for pve_check_timeout seconds (default: 5). With -e pve_check_stable_for=30, every node must stay healthy
 # for 30 seconds. For the result of every check on every node, use report.yml.

@@ -5,6 +5,7 @@ __pve_report:
   at: "{{ now(utc=true, fmt='%Y-%m-%d %H:%M:%S') }}"
   nodes: "{{ __pve_report_nodes }}"
   findings: "{{ __pve_inventory.findings | default([]) }}"
+  forecast: "{{ __pve_inventory.forecast | default(none) }}"
   is_probed: "{{ __pve_report_nodes | map(attribute='paths') | flatten | selectattr('detail', 'defined') | length > 0 }}"
 
 # One entry for each node in the inventory, including unreachable nodes. It holds the node's `checks`, its `preflight` checks, `audit` (the

@@ -105,6 +105,7 @@ def votes(*present: int) -> Series:
     return {on(node, "sddc_pve_votes_present"): n for node, n in zip(NODES, present, strict=True)}
 
 
+UNPROTECTED: Series = {on(node, "sddc_pve_unprotected", finding=node, hint="repair"): 1 for node in NODES}
 MANAGER = 'up{job="ceph", instance="pve1:9283"}'
 STANDBY = 'up{job="ceph", instance="pve2:9283"}'
 HEALTHY: Series = {
@@ -187,6 +188,8 @@ FORMER = {
         check("pve2", "zfs-pools", "warning") | {on("pve2", "sddc_pve_zfs_pool_suspended", pool="tank"): 1},
         "PveZfsPoolSuspended@pve2",
     ),
+    "PveGuestsUnprotected": Case(UNPROTECTED, "PveGuestsUnprotected", 62),
+    "PveGuestsUnprotected, briefly": Case(UNPROTECTED, "", 58),
     "PveCheckFailed, one link": Case(check("pve2", "ha-networks", "warning"), "PveCheckFailed@pve2"),
     "PveCheckFailed, certificate": Case(certificate("pveproxy-ssl.pem", 20), "PveCheckFailed@pve1"),
     "CephHealthError": Case(health("MGR_MODULE_ERROR", severity="HEALTH_ERR"), "CephHealthError", 11),

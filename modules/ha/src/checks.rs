@@ -13,11 +13,14 @@ use formats::network::Network;
 use formats::replication::Job;
 use formats::{ceph, timeouts, votequorum};
 use host::Node;
+use observe::membership_state::MembershipState;
 use tools::mail::{self, MailState};
 use tools::services;
 
-use super::eligibility::{HostedGuest, NodeCapabilities};
-use super::{Config, RULES_FILE, recoverable, rules};
+use super::eligibility::{Cause, NodeCapabilities};
+use super::forecast::recovery::{self, HaGuest};
+use super::forecast::votes::Votes;
+use super::{Config, recoverable, rules};
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 type MembersCheckFn = fn(&[&str]) -> anyhow::Result<Finding>;
@@ -27,7 +30,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "ha-votes",
         "The cluster has at least three votes, from nodes or a quorum device. With fewer, the remaining node \
-         fences itself when the other fails. HA checks run only if HA is in use.",
+         fences itself when the other fails. A node that has so many votes that its loss costs quorum is a warning. HA checks run only if HA is in use.",
         "Add a node or a quorum device.",
         votes,
     ),
@@ -68,8 +71,7 @@ pub const CHECKS: &[Check<CheckFn>] = &[
         "ha-guests",
         "Every node on which an HA resource may start has the guest's disks or a recent replica, its images, \
          devices, bridges, snippets and hook script, and a suitable CPU.",
-        "Move disks to shared storage or replicate them with `pve_ha_replicate`, eject images and use device mappings, or restrict the guest with a \
-         strict rule.",
+        "Follow the remedy that the message gives for each cause, or restrict the guest with a strict rule.",
         guests,
     ),
     Check::warning(
@@ -155,9 +157,21 @@ fn votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         node_votes + device_votes,
         nodes.len()
     );
-    match node_votes + device_votes {
-        3.. if nodes.len() > 1 => Finding::passed(message),
-        _ => Finding::failed(message, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)"),
+    if node_votes + device_votes < 3 || nodes.len() < 2 {
+        return Finding::failed(message, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)");
+    }
+    // Other checks report nodes that are offline, and a quorum device that does not vote.
+    let online = nodes.iter().map(|node| node.name.clone()).collect();
+    let votes =
+        Votes::from(MembershipState { online, is_quorate: true, ..MembershipState::from_conf(&conf) });
+    match votes.online().find(|name| !votes.is_quorate_without(name)) {
+        Some(name) => Finding::warned(
+            format!(
+                "if {name} fails, the other nodes lose quorum, and those with HA resources reset themselves"
+            ),
+            votes.remedy(name),
+        ),
+        None => Finding::passed(message),
     }
 }
 
@@ -242,49 +256,43 @@ fn services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     )
 }
 
-fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+/// Returns what each guest that HA recovers lacks on the nodes that its rules allow.
+fn assess(subject: &Subject<'_>) -> anyhow::Result<Vec<HaGuest>> {
     let mut capabilities = NodeCapabilities::read(subject.node, subject.capacities.clone())?;
     capabilities.jobs.extend_from_slice(subject.planned_jobs);
-    let (mut problems, mut unknown_options) = (Vec::new(), Vec::new());
-    let candidates = recoverable::resources(subject.node, subject.cluster, subject.config)?;
-    for candidate in &candidates {
-        let guest = HostedGuest {
-            vmid: candidate.vmid,
-            kind: candidate.kind,
-            config: &candidate.config,
-            current_node: &candidate.current_node,
-        };
-        let mut nodes_by_missing: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
-        for node in &candidate.targets {
-            nodes_by_missing.entry(capabilities.missing_for_recovery(guest, node)).or_default().push(node);
+    let resources = recoverable::resources(subject.node, subject.cluster, subject.config)?;
+    Ok(recovery::assess(&resources, &subject.config.placement(), capabilities, &[]))
+}
+
+fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
+    let guests = assess(subject)?;
+    let mut problems = Vec::new();
+    let mut remedies = BTreeSet::new();
+    for guest in &guests {
+        let mut nodes_by_missing: BTreeMap<Vec<&str>, Vec<&str>> = BTreeMap::new();
+        for (node, target) in guest.targets.iter().filter(|(_, target)| !target.missing.is_empty()) {
+            let texts = target.missing.iter().map(|missing| missing.text.as_str());
+            nodes_by_missing.entry(texts.collect()).or_default().push(node);
+            remedies.extend(target.missing.iter().map(|missing| (missing.cause, missing.remedy.as_str())));
         }
-        if !candidate.config.unknown_keys.is_empty() && !candidate.targets.is_empty() {
-            unknown_options.push(format!(
-                "{} has {}",
-                candidate.resource.sid(),
-                candidate.config.unknown_keys.join(", ")
-            ));
-        }
-        for (missing, nodes) in nodes_by_missing.iter().filter(|(missing, _)| !missing.is_empty()) {
-            let (sid, nodes) = (candidate.resource.sid(), nodes.join(", "));
-            problems.push(format!("{sid} cannot start on {nodes} without {}", missing.join(", ")));
-        }
+        problems.extend(nodes_by_missing.iter().map(|(missing, nodes)| {
+            format!("{} cannot start on {} without {}", guest.sid, nodes.join(", "), missing.join(", "))
+        }));
     }
-    if problems.is_empty() && unknown_options.is_empty() {
-        return Finding::passed(format!("{} resources", candidates.len()));
+    if !problems.is_empty() {
+        let remedies: Vec<&str> = remedies.into_iter().map(|(_, remedy)| remedy).collect();
+        let hint = format!("{}. Or keep the guest off these nodes with a strict rule", remedies.join("; "));
+        return Finding::failed(problems.join("; "), hint);
     }
-    if problems.is_empty() {
-        let message = format!(
-            "{}, which this version of the collection does not recognise",
-            unknown_options.join("; ")
-        );
-        return Finding::warned(message, "verify that the affected guests can start on the other nodes");
+    let unusual = guests.iter().filter(|guest| !guest.unknown_keys.is_empty() && !guest.targets.is_empty());
+    let unknown_options: Vec<String> =
+        unusual.map(|guest| format!("{} has {}", guest.sid, guest.unknown_keys.join(", "))).collect();
+    if unknown_options.is_empty() {
+        return Finding::passed(format!("{} resources", guests.len()));
     }
-    let hint = format!(
-        "move disks and images to shared storage, eject images, provide the devices, bridges and snippets on each \
-         node, add replication jobs (pve_ha_replicate=true) or repair them, or keep the guest off these nodes with a strict rule ({RULES_FILE})"
-    );
-    Finding::failed(problems.join("; "), hint)
+    let message =
+        format!("{}, which this version of the collection does not recognise", unknown_options.join("; "));
+    Finding::warned(message, "verify that the affected guests can start on the other nodes")
 }
 
 fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -296,43 +304,29 @@ fn memory(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if memory.is_empty() {
         return Finding::skipped("the available memory of the nodes is unknown");
     }
-    let mut candidates = recoverable::resources(subject.node, subject.cluster, subject.config)?;
-    candidates.retain(|candidate| candidate.resource.state() == "started");
-    // Place the largest guests first, because they fit on the fewest nodes.
-    candidates.sort_by_key(|candidate| std::cmp::Reverse(candidate.config.memory));
-    let source_nodes: BTreeSet<&String> =
-        candidates.iter().map(|candidate| &candidate.current_node).collect();
+    let guests = assess(subject)?;
+    let mut by_node: BTreeMap<&str, Vec<&HaGuest>> = BTreeMap::new();
+    for guest in guests.iter().filter(|guest| guest.is_started) {
+        by_node.entry(&guest.node).or_default().push(guest);
+    }
+    let reported: Vec<&str> = memory.keys().map(String::as_str).collect();
     let mut problems = Vec::new();
-    for current_node in source_nodes {
-        let mut available = memory.clone();
-        let mut unplaced = Vec::new();
-        for candidate in candidates
-            .iter()
-            .filter(|candidate| candidate.current_node == *current_node && !candidate.targets.is_empty())
-        {
-            let targets = candidate.targets.iter().filter_map(|node| Some((*available.get(node)?, node)));
-            match targets.max().filter(|(free_memory, _)| *free_memory >= candidate.config.memory) {
-                Some((free_memory, node)) => {
-                    available.insert(node.clone(), free_memory - candidate.config.memory);
-                }
-                None => {
-                    unplaced.push(format!("{} ({} MiB)", candidate.resource.sid(), candidate.config.memory))
-                }
-            }
-        }
+    for (node, guests) in by_node {
+        let lacks_memory = |(guest, placement): (&HaGuest, recovery::Placement<'_>)| {
+            let is_lacking = placement.err()?.iter().any(|obstacle| obstacle.cause == Cause::Memory);
+            is_lacking.then(|| format!("{} ({} MiB)", guest.sid, guest.memory))
+        };
+        let placements = recovery::place(&guests, &reported, &memory);
+        let unplaced: Vec<String> = placements.into_iter().filter_map(lacks_memory).collect();
         if !unplaced.is_empty() {
-            problems.push(format!(
-                "if {current_node} fails, there is not enough memory for {}",
-                unplaced.join(", ")
-            ));
+            problems.push(format!("if {node} fails, there is not enough memory for {}", unplaced.join(", ")));
         }
     }
     if problems.is_empty() {
         return Finding::passed("");
     }
     // An offline node may be the cause, because its guests use up memory on the other nodes.
-    let hint = "add memory, assign less memory to the guests, or remove some of them from HA";
-    Finding::failed_due_to(problems.join("; "), hint, subject.cluster.offline())
+    Finding::failed_due_to(problems.join("; "), recovery::MEMORY_REMEDY, subject.cluster.offline())
 }
 
 fn mail(subject: &Subject<'_>) -> anyhow::Result<Finding> {
@@ -486,6 +480,31 @@ mod tests {
             let failed_check = unmet.iter().find(|(check_id, _)| check_id == id);
             assert!(failed_check.is_some_and(|(_, finding)| finding.contains(expected)), "{id}: {unmet:?}");
         }
+    }
+
+    #[test]
+    fn node_whose_votes_decide_the_quorum_is_a_warning() {
+        let fake = member();
+        fake.write("/etc/pve/corosync.conf", conf(3).replacen("quorum_votes: 1", "quorum_votes: 3", 1));
+        let votes = run_checks(&fake, "").remove(0);
+        assert!(votes.is_unmet() && !votes.is_fatal(), "{votes:?}");
+        assert!(votes.hint.contains("give pve1 1 vote instead of 3"), "{votes:?}");
+    }
+
+    #[test]
+    fn remedy_is_that_of_the_cause() {
+        let fake = member();
+        fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n");
+        fake.write("/etc/pve/nodes/pve1/qemu-server/100.conf", "scsi0: tank:vm-100-disk-0\n");
+        fake.write(
+            "/etc/pve/replication.cfg",
+            "local: 100-0\n\ttarget pve2\n\nlocal: 100-1\n\tdisable\n\ttarget pve3\n",
+        );
+        let check = run_checks(&fake, "").into_iter().find(|check| check.id == "ha-guests").unwrap();
+        assert_eq!(
+            check.hint,
+            "run \"pvesr enable 100-1\". Or keep the guest off these nodes with a strict rule"
+        );
     }
 
     #[test]

@@ -11,6 +11,7 @@ use formats::processor;
 use formats::replication::{self, Job};
 use formats::storages::{Storage, Storages};
 use host::Node;
+use serde::Serialize;
 use tools::guests::Kind;
 
 /// What each node can offer to guests, according to the cluster configuration and the node's own facts.
@@ -37,6 +38,57 @@ pub struct HostedGuest<'a> {
     pub config: &'a GuestConfig,
     /// The node on which the guest is located.
     pub current_node: &'a str,
+}
+
+/// The kind of reason why a guest cannot restart on another node, beginning with the most fundamental.
+#[derive(Clone, Copy, Debug, Serialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "lowercase")]
+pub enum Cause {
+    /// The remaining nodes have no quorum.
+    Quorum,
+    /// Ceph does not accept writes.
+    Ceph,
+    /// The HA manager does not recover the guest.
+    Ha,
+    /// The rules leave no node.
+    Rules,
+    /// A disk or image is not available.
+    Storage,
+    /// A replica is missing or unreliable.
+    Replica,
+    /// A bridge is missing.
+    Bridge,
+    /// A device or directory is missing.
+    Device,
+    /// A snippet, a hook script or a range of IDs is missing.
+    File,
+    /// The CPUs are unsuitable.
+    Cpu,
+    /// There is not enough memory.
+    Memory,
+    /// A strict rule allows only the guest's own node.
+    Pinned,
+}
+
+/// Something that a guest needs and a node lacks.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Missing {
+    /// The kind of requirement.
+    pub cause: Cause,
+    /// What is missing. Disks and devices are identified by their configuration keys.
+    pub text: String,
+    /// How to provide it.
+    pub remedy: String,
+}
+
+impl Missing {
+    fn new(cause: Cause, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { cause, text: text.into(), remedy: remedy.into() }
+    }
+
+    fn snippet(volume: &str) -> Self {
+        Self::new(Cause::File, volume, "move the snippet to shared storage, or copy it to each node")
+    }
 }
 
 /// Extracts the capacity of each node from the facts in a module's arguments. Nodes without facts are omitted.
@@ -72,19 +124,30 @@ impl NodeCapabilities {
         });
         missing.extend(devices.cloned());
         missing.extend(self.missing_cpu_features(guest, guest.current_node, node));
-        missing.extend(self.missing_common_requirements(guest, node));
+        missing.extend(self.missing_common_requirements(guest, node).into_iter().map(|missing| missing.text));
         missing
     }
 
-    /// Returns the requirements that `node` does not meet for starting the guest after the guest's own node has failed.
-    /// Disks and devices are identified by their configuration keys.
+    /// Names the requirements that `node` does not meet for starting the guest after the guest's own node has failed.
     pub fn missing_for_recovery(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
+        self.obstacles_to_recovery(guest, node).into_iter().map(|missing| missing.text).collect()
+    }
+
+    /// Like [`Self::missing_for_recovery`], with the cause and the remedy of each.
+    pub fn obstacles_to_recovery(&self, guest: HostedGuest<'_>, node: &str) -> Vec<Missing> {
         let config = guest.config;
-        let mut missing: Vec<String> =
+        let mut missing: Vec<Missing> =
             config.volumes.iter().filter_map(|volume| self.missing_volume(guest, volume, node)).collect();
         let devices = config.devices.iter().filter(|device| !self.has_device(device, node));
-        missing.extend(devices.map(|device| format!("{device} (local to {})", guest.current_node)));
-        missing.extend(self.missing_snippets(guest, node));
+        missing.extend(devices.map(|device| {
+            let text = format!("{device} (local to {})", guest.current_node);
+            Missing::new(
+                Cause::Device,
+                text,
+                "use a resource mapping that covers each node, or remove the device",
+            )
+        }));
+        missing.extend(self.missing_snippets(guest, node).iter().map(|file| Missing::snippet(file)));
         missing.extend(self.missing_common_requirements(guest, node));
         missing
     }
@@ -126,24 +189,35 @@ impl NodeCapabilities {
         }
     }
 
-    fn missing_common_requirements(&self, guest: HostedGuest<'_>, node: &str) -> Vec<String> {
-        let (config, unreported) = (guest.config, NodeCapacity::default());
+    fn missing_common_requirements(&self, guest: HostedGuest<'_>, node: &str) -> Vec<Missing> {
+        let config = guest.config;
+        let unreported = NodeCapacity::default();
         let capacity = self.capacities.get(node).unwrap_or(&unreported);
         let has_bridge =
             |bridge: &&String| capacity.interfaces.as_ref().is_none_or(|names| names.contains(bridge));
-        let mut missing: Vec<String> =
-            config.bridges.iter().filter(|bridge| !has_bridge(bridge)).cloned().collect();
-        missing.extend(config.hook_script.iter().filter(|script| !self.has_snippet(script, node)).cloned());
+        let bridges = config.bridges.iter().filter(|bridge| !has_bridge(bridge));
+        let mut missing: Vec<Missing> = bridges
+            .map(|bridge| Missing::new(Cause::Bridge, bridge, "create the bridge on each node"))
+            .collect();
+        let scripts = config.hook_script.iter().filter(|script| !self.has_snippet(script, node));
+        missing.extend(scripts.map(|script| Missing::snippet(script)));
+        let features = capacity
+            .processor
+            .as_ref()
+            .and_then(|cpu| processor::missing_for_cpu_type(&config.cpu_type, cpu));
         missing.extend(
-            capacity
-                .processor
-                .as_ref()
-                .and_then(|node_cpu| processor::missing_for_cpu_type(&config.cpu_type, node_cpu)),
+            features.map(|text| Missing::new(Cause::Cpu, text, "choose a CPU type that each node supports")),
         );
         // Proxmox VE does not start a VM with more CPUs than the node has (PVE/QemuServer.pm, `config_to_command`).
         let cpus = capacity.cpus.filter(|cpus| guest.kind == Kind::Qemu && *cpus < config.cpus);
-        missing.extend(cpus.map(|cpus| format!("{} CPUs (the node has {cpus})", config.cpus)));
-        missing.extend(self.missing_id_range(guest, capacity));
+        missing.extend(cpus.map(|cpus| {
+            let text = format!("{} CPUs (the node has {cpus})", config.cpus);
+            Missing::new(Cause::Cpu, text, "give the VM no more CPUs than the smallest node has")
+        }));
+        let range = self.missing_id_range(guest, capacity);
+        missing.extend(
+            range.map(|text| Missing::new(Cause::File, text, "add the range to that file on each node")),
+        );
         missing
     }
 
@@ -155,27 +229,66 @@ impl NodeCapabilities {
         (!active.contains_key(id)).then(|| format!("storage {id} (not active on that node)"))
     }
 
-    fn missing_volume(&self, guest: HostedGuest<'_>, volume: &Volume, node: &str) -> Option<String> {
-        let name = format!("{} on {}", volume.key, volume.storage);
-        let Some(is_shared) = self.storages.is_shared(&volume.storage, node) else { return Some(name) };
+    fn missing_volume(&self, guest: HostedGuest<'_>, volume: &Volume, node: &str) -> Option<Missing> {
+        let missing = |cause: Cause, detail: &str, remedy: &str| {
+            let detail = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
+            Some(Missing::new(cause, format!("{} on {}{detail}", volume.key, volume.storage), remedy))
+        };
+        let is_zfs = self.storages.get(&volume.storage).and_then(Storage::zfs_pool).is_some();
+        let Some(is_shared) = self.storages.is_shared(&volume.storage, node) else {
+            let remedy = if is_zfs {
+                "add the node's disks to pve_zfs_disks, and run sddc.pve.zfs and then sddc.pve.ha"
+            } else {
+                "make the storage available on each node"
+            };
+            return missing(Cause::Storage, "", remedy);
+        };
         if self.missing_storage(&volume.storage, node).is_some() {
-            return Some(format!("{name} (the storage is not active on that node)"));
+            let remedy = "repair the storage on that node, where \"pvesm status\" shows the error";
+            return missing(Cause::Storage, "the storage is not active on that node", remedy);
         }
         if is_shared || volume.is_regenerated {
             return None;
         }
+        if volume.is_image {
+            return missing(Cause::Storage, "", "eject the image, or move it to shared storage");
+        }
         // A job copies only the ZFS volumes that its guest owns (PVE/QemuConfig.pm, `get_replicatable_volumes`).
-        let is_zfs = self.storages.get(&volume.storage).and_then(Storage::zfs_pool).is_some();
-        if !is_zfs || !volume.is_replicated {
-            return Some(name);
+        if !is_zfs {
+            return missing(
+                Cause::Storage,
+                "",
+                "move the disk to shared storage, or to ZFS and replicate it",
+            );
+        }
+        if !volume.is_replicated {
+            return missing(
+                Cause::Replica,
+                "",
+                "remove replicate=0 from the disk, or move it to shared storage",
+            );
         }
         if let Some(owner) = volume.owner.filter(|owner| *owner != guest.vmid) {
-            return Some(format!("{name} (a disk of guest {owner})"));
+            let remedy = "reassign the disk to this guest, or move it to shared storage";
+            return missing(Cause::Replica, &format!("a disk of guest {owner}"), remedy);
         }
-        if !self.has_replica(guest, node) {
-            return Some(format!("{name} (no enabled replication job to that node)"));
+        if self.has_replica(guest, node) {
+            let remedy =
+                "wait for the job, or repair it: \"pvesr status\" on the guest's node shows its state";
+            return missing(Cause::Replica, &self.replication_problem(guest, node)?, remedy);
         }
-        self.replication_problem(guest, node).map(|problem| format!("{name} ({problem})"))
+        match self.jobs.iter().find(|job| job.vmid == guest.vmid && job.target == node) {
+            Some(Job { id, .. }) => missing(
+                Cause::Replica,
+                &format!("replication job {id} is disabled"),
+                &format!("run \"pvesr enable {id}\""),
+            ),
+            None => missing(
+                Cause::Replica,
+                "no enabled replication job to that node",
+                "run sddc.pve.ha with pve_ha_replicate=true",
+            ),
+        }
     }
 
     fn has_snippet(&self, volume: &str, node: &str) -> bool {
@@ -281,7 +394,7 @@ mod tests {
         let mut capabilities = capabilities();
         assert_eq!(
             missing(&capabilities, 101, "rootfs: tank:subvol-101-disk-0\n"),
-            ["rootfs on tank (no enabled replication job to that node)"]
+            ["rootfs on tank (replication job 101-0 is disabled)"]
         );
         let stale_replicas =
             [("100-0".to_owned(), "has not finished a run on this node yet".to_owned())].into();

@@ -10,6 +10,7 @@ pub mod disarm;
 pub mod eligibility;
 mod first_copy;
 pub mod first_run;
+pub mod forecast;
 pub mod modules;
 mod plan;
 mod recoverable;

@@ -48,7 +48,9 @@ pub(crate) fn resources<'a>(
         let kind = if resource.kind == "ct" { Kind::Lxc } else { Kind::Qemu };
         let vmid = resource.id.parse()?;
         let config = guests::config(node, current_node, kind, vmid)?;
-        let targets = cluster.nodes.iter().filter(|node| *node != current_node && rules.may_run(&sid, node));
+        let strict_rules = rules.strict_rules(&sid);
+        let is_allowed = |node: &&String| strict_rules.iter().all(|rule| rule.priority(node).is_some());
+        let targets = cluster.nodes.iter().filter(|node| *node != current_node).filter(is_allowed);
         resources.push(RecoverableResource {
             resource,
             vmid,

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::ignoring::{CLUSTER_WIDE_CHECKS, CRITICAL, NODE_OFF, PRESENCE_CHECKS};
 pub use separate_clusters::report_separate_clusters;
-pub use text::lines;
+pub use text::{forecast_lines, lines};
 
 /// The result of inspecting one node.
 #[derive(Clone, Debug, Default)]

@@ -3,6 +3,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod causes;
+pub mod forecast;
 mod ignoring;
 pub mod modules;
 pub mod monitor;

@@ -16,6 +16,7 @@ use formats::check::Check;
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::{HostKey, NodeFacts};
 use formats::finding::Finding;
+use health::forecast::{self, Forecast};
 use health::modules::pve_cluster_validate;
 use health::validate::View;
 use membership::modules::pve_cluster_join::spec::JoinRequest;
@@ -96,6 +97,10 @@ fn address(name: &str) -> Result<String> {
 impl Caller for Host {
     fn facts(&mut self) -> NodeFacts {
         self.fake().and_then(|fake| self.facts_of(&fake)).expect("the state directory is readable")
+    }
+
+    fn forecast(&mut self, facts: &NodeFacts, views: &[View]) -> Result<Forecast> {
+        forecast::from_views(&self.fake()?.node(), facts, views)
     }
 
     /// Returns the result that the module would produce on a real node.

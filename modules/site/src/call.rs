@@ -6,7 +6,9 @@ use std::time::Duration;
 use ansible_module::{Failure, ModuleResult, Options, Returns};
 use formats::facts::NodeFacts;
 use ha::modules::pve_ha_disarm;
+use health::forecast::{self, Forecast};
 use health::modules::pve_cluster_validate;
+use health::validate::View;
 use host::Node;
 use membership::modules::pve_preflight::spec as preflight;
 use membership::modules::{
@@ -25,6 +27,9 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 pub trait Caller {
     /// Gathers the node's current facts.
     fn facts(&mut self) -> NodeFacts;
+
+    /// Predicts what each single failure would do to the node's cluster.
+    fn forecast(&mut self, facts: &NodeFacts, views: &[View]) -> anyhow::Result<Forecast>;
 
     /// Runs a module, optionally in check mode, and stores its result in the call.
     fn call(&mut self, call: Call<'_>, check_mode: bool);
@@ -111,6 +116,10 @@ calls! {
 impl Caller for &Node {
     fn facts(&mut self) -> NodeFacts {
         gather(self, TOOL_TIMEOUT)
+    }
+
+    fn forecast(&mut self, facts: &NodeFacts, views: &[View]) -> anyhow::Result<Forecast> {
+        forecast::from_views(self, facts, views)
     }
 
     fn revision(&mut self) -> Revision {

@@ -3,10 +3,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
-use membership::plan::Votes;
-use observe::membership_state::MembershipState;
+use health::forecast::{self, Forecast, describe_failures};
 use tools::api;
 
 use super::fields::Failure;
@@ -15,6 +13,7 @@ use super::spec::Output;
 use super::step::Step;
 use super::validate::Verification;
 
+const HEALTHY: &str = "is healthy";
 const RERUN_ADVICE: &str = "Correct the problems reported above, then run sddc.pve.site again.";
 const DIAGNOSE_ADVICE: &str =
     "Run sddc.pve.check to find the causes. Correct them, then run sddc.pve.site again.";
@@ -25,16 +24,9 @@ pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Output, Failure> {
     let (headline, mut rows, advice) = if step.check_mode && plan.phase == Phase::FormCluster {
         prediction(step, plan)?
     } else {
-        let facts = step.facts();
-        let cluster = facts.cluster.as_ref().filter(|cluster| cluster.name == plan.cluster_name);
-        let (status, advice) = cluster_status(step, plan, &facts)?;
-        let rows = match cluster {
-            Some(cluster) => cluster_rows(plan, &facts, cluster),
-            None => Vec::new(),
-        };
-        (format!("The cluster {} {status}.", plan.cluster_name), rows, advice)
+        outcome(step, plan)?
     };
-    rows.push(("Next", advice.to_owned()));
+    rows.push(("Next", advice));
     step.add_message(&headline);
     let rows = rows.iter().map(|(label, text)| format!("  {:15} {text}", format!("{label}:")));
     let lines: Vec<String> = [headline].into_iter().chain(rows).collect();
@@ -43,8 +35,29 @@ pub(crate) fn summarise(step: &mut Step<'_>) -> Result<Output, Failure> {
 
 type Rows = Vec<(&'static str, String)>;
 
+/// Returns the summary of the cluster as it is now.
+fn outcome(step: &mut Step<'_>, plan: &Plan) -> Result<(String, Rows, String), Failure> {
+    let facts = step.facts();
+    let (status, advice) = cluster_status(step, plan, &facts)?;
+    let headline = format!("The cluster {} {status}", plan.cluster_name);
+    let Some(cluster) = facts.cluster.as_ref().filter(|cluster| cluster.name == plan.cluster_name) else {
+        return Ok((format!("{headline}."), Vec::new(), advice.to_owned()));
+    };
+    let views = plan.hosts.iter().filter_map(|host| step.view_of(host).transpose());
+    let forecast = step.caller.forecast(&facts, &views.collect::<Result<Vec<_>, _>>()?);
+    let rows = cluster_rows(plan, cluster, &forecast);
+    Ok(match forecast.as_ref().ok().and_then(Forecast::remedy).filter(|_| status == HEALTHY) {
+        Some(remedy) => (
+            format!("{headline}, but some HA guests are unprotected."),
+            rows,
+            format!("To protect them, {remedy}. sddc.pve.check shows the details."),
+        ),
+        None => (format!("{headline}."), rows, advice.to_owned()),
+    })
+}
+
 /// Returns the summary of a check mode run that would create the cluster or join nodes.
-fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, &'static str), Failure> {
+fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, String), Failure> {
     let name = &plan.cluster_name;
     if any_host_dropped_out(step, plan)?
         || plan.host_plans.iter().any(|host_plan| host_plan.failure().is_some())
@@ -52,14 +65,14 @@ fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, &'static st
         return Ok((
             format!("Nothing was changed. A real run would fail to form the cluster {name}."),
             Vec::new(),
-            RERUN_ADVICE,
+            RERUN_ADVICE.to_owned(),
         ));
     }
     let mut rows = vec![("Members", plan.expected_members.join(", "))];
     rows.extend(plan.tolerated_failures.map(|count| ("Survives", describe_failures(count))));
     rows.extend(web_interface(plan, &plan.expected_members));
     let headline = format!("Nothing was changed. After a real run, the cluster {name} would look like this.");
-    Ok((headline, rows, "Run the same command without --check."))
+    Ok((headline, rows, "Run the same command without --check.".to_owned()))
 }
 
 /// Whether any host in the plan has failed or become unreachable.
@@ -140,7 +153,7 @@ fn cluster_status(
                 "Log in to the web interface with your own account: root@pam is disabled or has expired."
             }
         };
-        ("is healthy".to_owned(), advice)
+        (HEALTHY.to_owned(), advice)
     })
 }
 
@@ -149,7 +162,7 @@ fn describe_unvalidated(names: &[String]) -> String {
 }
 
 /// Returns the summary rows for the cluster as this member currently sees it.
-fn cluster_rows(plan: &Plan, facts: &NodeFacts, cluster: &ClusterConfig) -> Rows {
+fn cluster_rows(plan: &Plan, cluster: &ClusterConfig, forecast: &anyhow::Result<Forecast>) -> Rows {
     let label = |node: &formats::facts::ClusterNode| match node.online {
         Some(false) => format!("{} (offline)", node.name),
         _ => node.name.clone(),
@@ -157,45 +170,11 @@ fn cluster_rows(plan: &Plan, facts: &NodeFacts, cluster: &ClusterConfig) -> Rows
     let members: Vec<String> = cluster.nodes.iter().map(label).collect();
     let online = cluster.nodes.iter().filter(|node| node.online == Some(true));
     let online: Vec<String> = online.map(|node| node.name.clone()).collect();
-    let mut rows = vec![("Members", members.join(", ")), ("Survives", failure_tolerance(facts, cluster))];
+    let mut rows = vec![("Members", members.join(", ")), ("Survives", forecast::summary(forecast))];
+    let unknown = forecast.iter().flat_map(|forecast| &forecast.unknown);
+    rows.extend(unknown.map(|unknown| ("Unknown", unknown.clone())));
     rows.extend(web_interface(plan, &online));
     rows
-}
-
-fn failure_tolerance(facts: &NodeFacts, cluster: &ClusterConfig) -> String {
-    let (Some(quorum), Ok(conf)) = (&facts.quorum, CorosyncConf::parse(&cluster.text)) else {
-        return format!("unknown, because corosync on {} reports no votes", facts.node);
-    };
-    let mut membership_state = MembershipState::from_facts(&conf, cluster, quorum.quorate);
-    let mut device_note = "";
-    if cluster.qdevice {
-        // A quorum device counts towards the expected votes even if it is not voting.
-        let device_votes = cluster.qdevice_votes.unwrap_or(0);
-        membership_state.options.expected_votes =
-            Some(membership_state.options.expected(&membership_state.nodes));
-        membership_state.options.device = Some(Some(device_votes));
-        device_note = if device_votes == 0 {
-            "; the quorum device is not voting"
-        } else {
-            "; the quorum device is voting"
-        };
-    }
-    let tolerated = match quorum.quorate {
-        true => describe_failures(Votes::from_membership(&membership_state).tolerated_failures),
-        false => "no failures, because the cluster has no quorum".to_owned(),
-    };
-    format!(
-        "{tolerated} ({} of {} votes, {} needed{device_note})",
-        quorum.total_votes, quorum.expected_votes, quorum.quorum
-    )
-}
-
-fn describe_failures(count: usize) -> String {
-    match count {
-        0 => "no node failure".to_owned(),
-        1 => "the failure of any 1 node".to_owned(),
-        count => format!("the failure of any {count} nodes"),
-    }
 }
 
 /// Returns the row with the web interface URL of the first of these nodes that is in the inventory.

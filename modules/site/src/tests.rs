@@ -121,6 +121,16 @@ impl Caller for HostCaller<'_> {
         serde_json::from_value(self.0.hosts[self.1].0.clone()).unwrap()
     }
 
+    fn forecast(&mut self, facts: &NodeFacts, views: &[View]) -> anyhow::Result<health::forecast::Forecast> {
+        let fake = Fake::standalone(self.1, "10.88.0.11");
+        if !facts.ha.resources.is_empty() {
+            fake.machine().put_guest(100, "qemu", "pve1", "scsi0: tank:vm-100-disk-0\n");
+            fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n");
+            fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n\tnodes pve1\n");
+        }
+        health::forecast::from_views(&fake.node(), facts, views)
+    }
+
     /// Records the arguments that tests inspect, and returns what each module does when everything succeeds.
     fn call(&mut self, call: Call<'_>, _: bool) {
         let (run, host, node) = (&mut *self.0, self.1, self.1.to_owned());

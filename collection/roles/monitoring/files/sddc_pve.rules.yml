@@ -245,6 +245,21 @@ groups:
           summary: "ZFS pool {{ $labels.pool }} on {{ $labels.node }} is suspended: its guests hang, and HA does not move them"
           description: Reconnect the pool's disks and run "zpool clear {{ $labels.pool }}", or power the node off.
 
+      - alert: PveGuestsUnprotected
+        # The cause usually has an alert of its own, which fires first. A node is expected to be missing during its maintenance.
+        expr: >-
+          max by (cluster) (last_over_time(sddc_pve_unprotected[5m])) unless on (cluster) max_over_time(sddc_pve:node_in_maintenance[10m])
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $all := query (printf "last_over_time(sddc_pve_unprotected{cluster=%q}[5m])" $labels.cluster) | sortByLabel "node" -}}
+            HA guests have been unprotected for an hour{{ with $all }}: {{ (first .).Labels.finding }}{{ end }}
+          description: >-
+            {{ with query (printf "last_over_time(sddc_pve_unprotected{cluster=%q}[5m])" $labels.cluster) | sortByLabel "node" -}}
+            Remedy: {{ (first .).Labels.hint }}. {{ end -}}
+            Run "ansible-playbook -i hosts.ini sddc.pve.check" for details.
+
       - record: sddc_pve:bond_degraded
         expr: >-
           node_bonding_slaves{job="sddc_pve"} - node_bonding_active > 0 unless on (cluster, node) sddc_pve:node_away

@@ -131,7 +131,7 @@ pub(super) fn assert_single_cause(run: &Run, id: &str, fragments: &[&str]) -> Re
     Ok(())
 }
 
-/// check.yml fails and reports each fault once. After the repair, it reports in one line that the cluster is healthy.
+/// check.yml fails and reports each fault once. After the repair, it reports that the cluster is healthy.
 pub fn faults_are_reported(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.formed(3)?;
     let target = nodes[2];
@@ -142,6 +142,7 @@ pub fn faults_are_reported(ctx: &ScenarioContext<'_>) -> Result<()> {
         })?;
         let is_reported = output.lines().any(|line| line.ends_with("is healthy: 3 nodes, 3 of 3 votes"));
         ensure!(is_reported, "the output does not report that the cluster is healthy:\n{output}");
+        ensure!(output.contains("Survives: the failure of any 1 node"), "the forecast is missing:\n{output}");
         Ok(())
     };
     await_healthy("healthy")?;

@@ -233,9 +233,14 @@ impl<'r> RuleIndex<'r> {
 
     /// Returns whether the strict rules allow the resource, and every resource colocated with it, to run on `node`.
     pub fn may_run(&self, sid: &str, node: &str) -> bool {
-        self.node_affinity_rules(&self.colocated(sid))
-            .iter()
-            .all(|rule| !rule.is_strict() || rule.priority(node).is_some())
+        self.strict_rules(sid).iter().all(|rule| rule.priority(node).is_some())
+    }
+
+    /// Returns the rules that restrict the resource, or a resource that is colocated with it, to their nodes.
+    pub fn strict_rules(&self, sid: &str) -> Vec<&'r Section> {
+        let mut rules = self.node_affinity_rules(&self.colocated(sid));
+        rules.retain(|rule| rule.is_strict());
+        rules
     }
 
     /// Returns the nodes on which the HA manager may place a resource: the online nodes with the highest priority

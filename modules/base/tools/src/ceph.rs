@@ -152,7 +152,7 @@ pub fn osds_up(node: &Node) -> anyhow::Result<u64> {
 /// Returns the reason why some data is currently unavailable. This queries the manager, because after a cold start the
 /// monitors still report the state from before the shutdown.
 pub fn unavailable_reason(node: &Node) -> anyhow::Result<Option<String>> {
-    let pg_stat = ceph_json(node, &["pg", "stat"])?;
+    let pg_stat = query(node, &["pg", "stat"])?;
     let states = pg_stat["pg_summary"]["num_pg_by_state"].as_array().into_iter().flatten();
     let is_served = |state: &&Value| {
         let flags = Vec::from_iter(state["name"].as_str().unwrap_or_default().split('+'));
@@ -168,7 +168,7 @@ pub fn unavailable_reason(node: &Node) -> anyhow::Result<Option<String>> {
 
 /// Whether the `noout` flag is set for all OSDs.
 pub fn is_noout(node: &Node) -> anyhow::Result<bool> {
-    Ok(has_noout(&ceph_json(node, &["osd", "dump"])?["flags_set"]))
+    Ok(has_noout(&query(node, &["osd", "dump"])?["flags_set"]))
 }
 
 /// Sets or clears the `noout` flag for all OSDs.
@@ -178,7 +178,7 @@ pub fn set_noout(node: &Node, is_set: bool) -> anyhow::Result<()> {
 
 /// Whether the `noautoscale` flag pauses the PG autoscaler for all pools.
 pub fn is_noautoscale(node: &Node) -> anyhow::Result<bool> {
-    let osd_map = ceph_json(node, &["osd", "dump"])?;
+    let osd_map = query(node, &["osd", "dump"])?;
     Ok(osd_map["flags_set"].as_array().is_some_and(|flags| flags.iter().any(|flag| flag == "noautoscale")))
 }
 
@@ -238,7 +238,7 @@ pub fn bulk_restarts(node: &Node) -> anyhow::Result<Vec<String>> {
     if !is_used(node)? {
         return Ok(Vec::new());
     }
-    let entries = match ceph_json(node, &["config-key", "dump", BULK_RESTART_PREFIX]) {
+    let entries = match query(node, &["config-key", "dump", BULK_RESTART_PREFIX]) {
         // Ceph is not installed on this member.
         Err(error) if matches!(error.downcast_ref::<RunError>(), Some(RunError::NotFound { .. })) => {
             return Ok(Vec::new());
@@ -322,7 +322,7 @@ pub fn stop_refusal(output: &host::Output) -> Option<String> {
 
 /// Whether `noout` applies to a node, so that Ceph does not rebalance the node's data while it is down.
 pub fn is_node_noout(node: &Node, name: &str) -> anyhow::Result<bool> {
-    let osd_map = ceph_json(node, &["osd", "dump"])?;
+    let osd_map = query(node, &["osd", "dump"])?;
     Ok(has_noout(&osd_map["flags_set"]) || has_noout(&osd_map["crush_node_flags"][name]))
 }
 
@@ -330,7 +330,8 @@ fn has_noout(flags: &Value) -> bool {
     flags.as_array().is_some_and(|flags| flags.iter().any(|flag| flag == "noout"))
 }
 
-fn ceph_json(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
+/// Runs a `ceph` command that prints JSON.
+pub fn query(node: &Node, args: &[&str]) -> anyhow::Result<Value> {
     let output = ceph_output(node, &[args, &["--format", "json"]].concat())?;
     serde_json::from_str(output.stdout.trim())
         .ok()

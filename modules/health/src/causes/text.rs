@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use formats::finding::Severity;
 
 use super::Problem;
+use crate::forecast::{self, Forecast};
 
 const WIDTH: usize = 100;
 const INDENT: &str = "  ";
@@ -44,6 +45,18 @@ pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
             "",
             &format!("Warnings (details are shown once all errors are fixed): {}", deferred.join(", ")),
         );
+    }
+    lines
+}
+
+/// Formats the forecast. The remedies of errors come first, so with errors it only says if HA guests are unprotected.
+pub fn forecast_lines(forecast: &anyhow::Result<Forecast>, has_errors: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !has_errors || forecast.as_ref().is_ok_and(|forecast| forecast.remedy().is_some()) {
+        wrap(&mut lines, "", &format!("Survives: {}", forecast::summary(forecast)));
+    }
+    for detail in forecast.iter().filter(|_| !has_errors).flat_map(Forecast::details) {
+        wrap(&mut lines, INDENT, &detail);
     }
     lines
 }

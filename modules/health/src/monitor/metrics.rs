@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use formats::check::names_node;
+use formats::check::{is_ignored, names_node};
 use formats::dates;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::{Severity, Status};
+use ha::forecast::{Cause, Obstacle};
 
 use crate::ignoring::NODE_OFF;
 use crate::validate::Inspection;
@@ -125,6 +126,30 @@ pub(super) fn render(
     metrics.0
 }
 
+/// Renders the first reason why HA guests would stay down if this node failed. The check that reports the same cause may be
+/// ignored, and a guest that a rule keeps on one node is meant to stay down.
+pub(super) fn render_obstacles(own_name: &str, obstacles: &[Obstacle], ignore: &[String]) -> String {
+    let is_reported = |obstacle: &&Obstacle| {
+        let check = match obstacle.cause {
+            Cause::Pinned => return false,
+            Cause::Quorum => "ha-votes",
+            Cause::Ha => "ha-manager",
+            _ => "ha-guests",
+        };
+        !obstacle.guests.is_empty() && !is_ignored(ignore, check, [&own_name.to_owned()])
+    };
+    let first = obstacles.iter().find(is_reported);
+    let mut metrics = MetricsText::default();
+    metrics.add(
+        "unprotected",
+        "Whether HA guests would stay down if this node failed, with the reason and the remedy.",
+        first.map(|obstacle| {
+            (vec![("finding", obstacle.describe(own_name)), ("hint", obstacle.remedy.clone())], 1.0)
+        }),
+    );
+    metrics.0
+}
+
 /// Renders the members that `ignore` allows to be off.
 pub(super) fn render_accepted_absences(facts: &NodeFacts, ignore: &[String]) -> String {
     let members = facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
@@ -181,6 +206,23 @@ mod tests {
     use formats::finding::Finding;
 
     use super::*;
+
+    #[test]
+    fn only_an_obstacle_that_is_neither_intended_nor_accepted_is_rendered() {
+        let render = |cause: Cause, ignore: &str| {
+            let obstacle = Obstacle {
+                cause,
+                guests: vec!["vm:100".into()],
+                reason: "a \"reason\"".into(),
+                remedy: "fix it".into(),
+            };
+            render_obstacles("pve1", &[obstacle], &[ignore.to_owned()])
+        };
+        let line = r#"sddc_pve_unprotected{finding="if pve1 fails, vm:100 would stay down: a \"reason\"",hint="fix it"} 1"#;
+        assert!(render(Cause::Replica, "ha-votes").contains(line));
+        assert_eq!(render(Cause::Replica, "ha-guests"), "");
+        assert_eq!(render(Cause::Pinned, "ha-votes"), "");
+    }
 
     fn sample_inspection() -> Inspection {
         let node = |nodeid: u32, online: bool| ClusterNode {

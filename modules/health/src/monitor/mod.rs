@@ -5,10 +5,12 @@ pub mod ceph;
 mod metrics;
 mod proxy;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::ensure;
+use formats::facts::{ClusterState, NodeFacts};
+use ha::forecast::{self, Cluster, Obstacle, Scope};
 use host::{Cmd, FileMode, Node};
 use observe::gather::add_latencies;
 use servicing::maintenance;
@@ -64,11 +66,25 @@ pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
         eprintln!("{error:#}");
         BTreeSet::new()
     });
+    let obstacles = own_obstacles(node, &inspection.facts).unwrap_or_else(|error| {
+        eprintln!("{error:#}");
+        Vec::new()
+    });
     let duration = node.monotonic().saturating_sub(started);
     let metrics = metrics::render(&inspection, &out_of_service, offset, duration, node.now())
+        + &metrics::render_obstacles(&inspection.facts.node, &obstacles, &expected.ignore)
         + &metrics::render_accepted_absences(&inspection.facts, &expected.ignore)
         + &metrics::render_suspended_pools(zpool::suspended(node)?);
     node.write(METRICS_FILE, metrics.as_bytes(), FileMode::Public).map(drop)
+}
+
+/// Returns the reasons why a cluster with HA would not survive the loss of this node.
+fn own_obstacles(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<Obstacle>> {
+    if facts.state != ClusterState::Member || facts.ha.resources.is_empty() {
+        return Ok(Vec::new());
+    }
+    let cluster = Cluster::read(node, facts, BTreeMap::new(), Scope::OwnNode)?;
+    Ok(forecast::without_node(&cluster, &facts.node).obstacles)
 }
 
 fn unit_path(kind: &str) -> String {

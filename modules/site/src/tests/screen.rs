@@ -187,19 +187,20 @@ fn summary_explains_why_the_cluster_is_not_healthy() {
 }
 
 #[test]
-fn failure_tolerance_reflects_votes_quorum_options_and_a_voting_device() {
-    let survives = |votes: &[u32], quorum: &str, device_votes: Option<u32>| {
-        let text = summary(run_validation, |facts| {
-            *facts = member(votes, quorum);
-            facts["cluster"]["qdevice"] = json!(device_votes.is_some());
-            facts["cluster"]["qdevice_votes"] = json!(device_votes);
-        });
-        !text.contains("no node failure")
-    };
-    let device = "device {\nmodel: net\nvotes: 1\n}\n";
-    assert!(!survives(&[3, 1, 1], "", None) && !survives(&[1, 1], "", None));
-    assert!(survives(&[1, 1], "two_node: 1\n", None));
-    assert!(survives(&[1, 1], device, Some(1)) && !survives(&[1, 1], device, Some(0)));
+fn failure_tolerance_reflects_votes_and_quorum_options() {
+    let survives =
+        |votes: &[u32], quorum: &str| summary(run_validation, |facts| *facts = member(votes, quorum));
+    assert!(survives(&[3, 1, 1], "").contains("Survives:       not the failure of pve1 ("));
+    assert!(survives(&[1, 1], "").contains("Survives:       no node failure ("));
+    assert!(survives(&[1, 1], "two_node: 1\n").contains("Survives:       the failure of any 1 node ("));
+}
+
+#[test]
+fn summary_begins_with_unprotected_guests_and_ends_with_their_remedy() {
+    let text = summary(run_validation, |facts| facts["ha"]["resources"] = json!(["vm:100"]));
+    assert_eq!(headline(&text), "The cluster oracle is healthy, but some HA guests are unprotected.");
+    assert!(text.contains("not the failure of pve1: vm:100 would stay down"), "{text}");
+    assert!(text.contains("To protect them, add the node's disks to pve_zfs_disks"), "{text}");
 }
 
 #[test]

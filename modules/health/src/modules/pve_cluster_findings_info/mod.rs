@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::check;
-use formats::facts::NodeFacts;
+use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::{Finding, Severity};
 use formats::inventory::DesiredNode;
 use formats::inventory::hosts::{self, Host};
@@ -17,6 +17,7 @@ use serde_json::{Map, Value, json};
 use tools::names;
 
 use crate::causes::{self, NodeObservation};
+use crate::forecast::{self, Forecast};
 use crate::ignoring::CLUSTER_WIDE_CHECKS;
 use crate::validate::{self, Expected, View};
 use spec::{Args, HostReport, Output, Report};
@@ -74,6 +75,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();
     let mut display_lines =
         causes::lines(&problems, observations.iter().filter(|node| node.facts.is_some()).count());
+    let forecast = predict(node, &observations, &expected)?;
+    display_lines.extend(forecast.iter().flat_map(|forecast| causes::forecast_lines(forecast, errors > 0)));
     if errors > 0 && !args.report_only {
         let count = if errors == 1 { "1 problem".to_owned() } else { format!("{errors} problems") };
         let msg = format!("{cluster} is not healthy: {count}, see above");
@@ -93,6 +96,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         findings: problems,
         checks: checks_by_node(&observations),
         passed: passing_nodes(&observations),
+        forecast: forecast.and_then(Result::ok),
         nodes: pve_inventory_info::node_fields(&hosts, &nodes),
     };
     let shown = (!args.report_only).then(|| display_lines.join("\n"));
@@ -144,6 +148,21 @@ fn compare_views(
         }
     }
     Ok(())
+}
+
+/// Makes the forecast, if this node is a member with quorum.
+fn predict(
+    node: &Node,
+    observations: &[NodeObservation],
+    expected: &Expected,
+) -> anyhow::Result<Option<anyhow::Result<Forecast>>> {
+    let own_name = names::own_name(node)?;
+    let mut facts = observations.iter().filter_map(|observation| observation.facts.as_ref());
+    let own = facts.find(|facts| facts.node == own_name && is_member(facts, expected));
+    let views = expected.views.as_deref().unwrap_or_default();
+    Ok(own
+        .filter(|facts| facts.state == ClusterState::Member)
+        .map(|facts| forecast::from_views(node, facts, views)))
 }
 
 /// Describes the size of the cluster, for example `3 nodes, 3 of 3 votes`.
@@ -204,9 +223,12 @@ mod tests {
     }
 
     #[test]
-    fn healthy_cluster_is_reported_in_one_line() {
+    fn healthy_cluster_is_reported_with_its_forecast() {
         let result = run_findings(json!({}), json!({}));
-        assert_eq!(result["shown"], "oracle is healthy: 1 node, 1 of 1 votes");
+        assert_eq!(
+            result["shown"],
+            "Survives: no node failure (1 of 1 votes, 1 needed)\noracle is healthy: 1 node, 1 of 1 votes"
+        );
         assert_eq!((&result["ok"], &result["findings"]), (&json!(true), &json!([])));
         assert_eq!(result["host_of"], json!({"pve1": "pve1"}));
         assert_eq!(result["passed"], json!(["pve1"]));
@@ -286,7 +308,7 @@ mod tests {
         for entry in ["node-off", "node-off:pve2"] {
             let off = json!({"pve2": {"msg": "ssh: connect to host pve2 port 22: No route to host"}});
             let result = run_findings(off, json!({"ignore": [entry]}));
-            assert_eq!(result["shown"], "oracle is healthy, but pve2 is off: 2 nodes, 1 of 1 votes");
+            assert_eq!(result["msg"], "oracle is healthy, but pve2 is off: 2 nodes, 1 of 1 votes");
         }
     }
 }

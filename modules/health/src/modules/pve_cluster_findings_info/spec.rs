@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::causes::Problem;
+use crate::forecast::Forecast;
 use crate::validate::View;
 
 /// The validated module arguments.
@@ -72,6 +73,10 @@ pub struct Report {
     pub checks: Map<String, Value>,
     /// The nodes that responded and had no failed checks other than warnings.
     pub passed: Vec<String>,
+    /// What each single failure would do, as in RV(sddc.pve.pve_cluster_validate#module:forecast). C(null) if this node
+    /// has no quorum, or cannot tell.
+    #[result(kind = Dict, version_added = "1.4.0")]
+    pub forecast: Option<Forecast>,
     #[result(flatten)]
     pub nodes: Nodes,
 }

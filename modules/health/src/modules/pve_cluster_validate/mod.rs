@@ -16,7 +16,8 @@ use observe::gather::add_latencies;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::validate::{self, Expected, View, WaitResult};
+use crate::forecast::{self, Forecast};
+use crate::validate::{self, Expected, Inspection, View, WaitResult};
 use plan::{Cluster, Plan};
 use spec::{Args, Output};
 
@@ -54,7 +55,9 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         }
 
         steps.warnings = report::warnings(&args, &result, &unjoined);
-        return steps.finish(node, report::result(&args, &expected, result, &unjoined, steps.elapsed(node)));
+        let forecast = args.forecast.then(|| predict(node, &expected, &result, &mut steps)).flatten();
+        let outcome = report::result(&args, &expected, result, forecast, &unjoined, steps.elapsed(node));
+        return steps.finish(node, outcome);
     }
 }
 
@@ -103,6 +106,15 @@ fn validate(node: &Node, args: &Args, expected: &Expected, steps: &mut Steps) ->
     Ok(result)
 }
 
+/// Makes the forecast. If that is impossible, the reason is a warning, so that the findings are still reported.
+fn predict(node: &Node, expected: &Expected, result: &WaitResult, steps: &mut Steps) -> Option<Forecast> {
+    let Inspection { facts, view, .. } = &result.inspection;
+    let views: Vec<View> = expected.views.iter().flatten().chain(view).cloned().collect();
+    forecast::from_views(node, facts, &views)
+        .inspect_err(|error| steps.warnings.push(format!("there is no forecast, because {error:#}")))
+        .ok()
+}
+
 /// Validates the elements of the option `views`. They are declared as raw so that an element can be null.
 fn validate_views(views: &Value) -> Result<(), Failure<Output>> {
     let is_view = |view: &Value| view.is_null() || view.is_object() && View::deserialize(view).is_ok();
@@ -131,6 +143,16 @@ mod tests {
         // The fake pmxcfs derives its status from the files when the first command runs.
         let _ = observe::gather::gather(&fake.node(), Duration::from_secs(1));
         fake
+    }
+
+    #[test]
+    fn forecast_is_returned_on_request() {
+        let forecast =
+            |args| fields(run_module(run, &member().node(), &invocation(&MODULE, args))).remove("forecast");
+        assert_eq!(forecast(json!({})), None);
+        let forecast = forecast(json!({"forecast": true})).unwrap();
+        assert_eq!(forecast["summary"], "no node failure (1 of 1 votes, 1 needed)");
+        assert_eq!(forecast["nodes"][0]["obstacles"][0]["cause"], "quorum");
     }
 
     #[test]

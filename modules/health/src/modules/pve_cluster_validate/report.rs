@@ -5,6 +5,7 @@ use formats::finding::{Status, fatal_lines, unaccepted_warning_lines};
 use module_support::steps::Timing;
 
 use super::spec::{Args, Output};
+use crate::forecast::Forecast;
 use crate::validate::{Expected, Inspection, WaitResult};
 
 /// `unjoined` lists the nodes that only a real run would have joined, and `elapsed` is the run time in seconds.
@@ -12,6 +13,7 @@ pub(super) fn result(
     args: &Args,
     expected: &Expected,
     result: WaitResult,
+    forecast: Option<Forecast>,
     unjoined: &[String],
     elapsed: f64,
 ) -> ModuleResult<Output> {
@@ -24,6 +26,7 @@ pub(super) fn result(
         checks,
         ok: is_healthy && unjoined.is_empty(),
         info: args.report_only.then_some(facts),
+        forecast,
         attempts: result.attempts,
         looks: result.attempts,
     };

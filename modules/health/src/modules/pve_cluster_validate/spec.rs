@@ -10,6 +10,7 @@ use module_support::shared_spec::{REQUIRES_ROOT, TIMEOUT_RANGE};
 use module_support::steps::Timing;
 use serde::Deserialize;
 
+use crate::forecast::Forecast;
 use crate::validate::{Expected, View, expand_groups};
 
 /// The validated module arguments.
@@ -67,6 +68,12 @@ pub struct Args {
     /// a storage does not respond. It activates the storages as C(pvestatd) does, even in check mode.
     #[option(default = false, aliases = &["storages"])]
     pub check_storages: bool,
+    /// Whether to return RV(forecast), which says what the loss of each node and of each corosync network would do. The
+    /// module does not fail because of it.
+    ///
+    /// The memory, bridges, CPUs and local files of other nodes are known only from O(views).
+    #[option(default = false, version_added = "1.4.0")]
+    pub forecast: bool,
     /// Return the findings and the node's facts without failing or warning.
     #[option(default = false)]
     pub report_only: bool,
@@ -119,6 +126,10 @@ pub struct Output {
     /// The node's facts as returned by M(sddc.pve.pve_cluster_info), including the round-trip times of the links.
     #[result(kind = Dict, returned = "with O(report_only)")]
     pub info: Option<NodeFacts>,
+    /// What each single failure would do to quorum, the guests and Ceph. Each entry of C(networks) has the same fields as
+    /// one of C(nodes).
+    #[result(returned = "with O(forecast), on a member whose corosync responds", version_added = "1.4.0")]
+    pub forecast: Option<Forecast>,
     /// The number of attempts.
     #[result(sample = 1, version_added = "1.3.0")]
     pub attempts: u32,
@@ -180,6 +191,14 @@ const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
     cluster_name: prod
     nodes: "{{ groups.proxmox_nodes }}"
     views: "{{ ansible_play_hosts | map('extract', hostvars, ['validation', 'view']) | list }}"
+    forecast: true
+  run_once: true
+  register: compared
+
+- name: Stop unless the cluster survives the loss of any node
+  ansible.builtin.assert:
+    that: compared.forecast.is_protected
+    fail_msg: "The cluster survives {{ compared.forecast.summary }}"
   run_once: true
 
 - name: Check that both links stay up for ten seconds

@@ -1,0 +1,117 @@
+//! Predicts whether the cluster's own Ceph stays writable without some of its nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Context;
+use formats::inventory::node_name;
+use formats::network::Network;
+use host::Node;
+use serde_json::Value;
+use tools::ceph;
+
+use super::votes::CorosyncNetwork;
+use super::{Cause, Obstacle};
+
+/// Where Ceph's monitors, metadata servers and data are now.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Layout {
+    monitor_count: usize,
+    /// The node of each monitor that is in quorum.
+    monitors: Vec<String>,
+    /// The node of each running metadata server, if there is a file system.
+    metadata_servers: Option<Vec<String>>,
+    groups: BTreeSet<Placement>,
+    networks: Vec<Network>,
+}
+
+/// The placement groups of a pool that are on the same nodes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Placement {
+    pool: String,
+    min_size: usize,
+    /// The node of each replica or chunk.
+    nodes: Vec<String>,
+}
+
+impl Layout {
+    /// Queries Ceph, whose `public_network` and `cluster_network` are given.
+    pub(super) fn read(node: &Node, networks: Vec<Network>) -> anyhow::Result<Self> {
+        let status = ceph::query(node, &["status"])?;
+        let daemons = ceph::query(node, &["node", "ls"])?;
+        let pools = ceph::query(node, &["osd", "pool", "ls", "detail"])?;
+        let groups = ceph::query(node, &["pg", "dump", "pgs_brief"])?;
+        let layout = Self::parse(&status, &daemons, &pools, &groups);
+        Ok(Self { networks, ..layout.context("Ceph's output has an unknown format")? })
+    }
+
+    pub(super) fn parse(status: &Value, daemons: &Value, pools: &Value, groups: &Value) -> Option<Self> {
+        let nodes_of = |kind: &str| -> BTreeMap<String, String> {
+            let hosts = daemons[kind].as_object().into_iter().flatten();
+            let ids =
+                hosts.flat_map(|(host, ids)| ids.as_array().into_iter().flatten().map(move |id| (id, host)));
+            ids.map(|(id, host)| (id.to_string(), node_name(host).to_owned())).collect()
+        };
+        let monitors = nodes_of("mon");
+        let osds = nodes_of("osd");
+        let mut placements = BTreeSet::new();
+        // Without any pool, the list is missing.
+        for group in groups["pg_stats"].as_array().into_iter().flatten() {
+            let (pool_id, _) = group["pgid"].as_str()?.split_once('.')?;
+            let pool_id: u64 = pool_id.parse().ok()?;
+            let pool = pools.as_array()?.iter().find(|pool| pool["pool_id"] == pool_id)?;
+            // An erasure-coded pool lists a missing chunk with an ID that no OSD has.
+            let acting = group["acting"].as_array()?.iter();
+            let mut nodes: Vec<String> = acting.filter_map(|id| osds.get(&id.to_string()).cloned()).collect();
+            nodes.sort();
+            let min_size = pool["min_size"].as_u64()?.try_into().ok()?;
+            placements.insert(Placement { pool: pool["pool_name"].as_str()?.to_owned(), min_size, nodes });
+        }
+        let in_quorum = status["quorum_names"].as_array()?.iter();
+        let has_filesystem = status["fsmap"]["by_rank"].as_array().is_some_and(|ranks| !ranks.is_empty());
+        Some(Self {
+            monitor_count: status["monmap"]["num_mons"].as_u64()?.try_into().ok()?,
+            monitors: in_quorum.map(|id| monitors.get(&id.to_string()).cloned()).collect::<Option<_>>()?,
+            metadata_servers: has_filesystem.then(|| nodes_of("mds").into_values().collect()),
+            groups: placements,
+            networks: Vec::new(),
+        })
+    }
+
+    /// Returns whether Ceph's traffic is in this corosync network.
+    pub(super) fn uses(&self, corosync: &CorosyncNetwork) -> bool {
+        let overlaps =
+            |other: &Network| self.networks.iter().any(|own| own.covers(other) || other.covers(own));
+        corosync.network.as_ref().is_some_and(overlaps)
+    }
+
+    /// Returns the reason why Ceph stops accepting writes when these nodes are down.
+    pub(super) fn obstacle(&self, down: &BTreeSet<&str>, loses_network: bool) -> Option<Obstacle> {
+        let remaining = |nodes: &[String]| nodes.iter().filter(|name| !down.contains(name.as_str())).count();
+        let obstacle = |reason: &str, remedy: &str| Some(Obstacle::new(Cause::Ceph, reason, remedy));
+        if loses_network {
+            return obstacle(
+                "Ceph loses its network",
+                "connect the nodes to that network with bonds to two switches",
+            );
+        }
+        if remaining(&self.monitors) * 2 <= self.monitor_count {
+            return obstacle(
+                "Ceph's monitors lose their quorum",
+                "run monitors on three nodes, and bring all of them online",
+            );
+        }
+        let too_small = self.groups.iter().filter(|group| remaining(&group.nodes) < group.min_size);
+        let pools: BTreeSet<&str> = too_small.map(|group| group.pool.as_str()).collect();
+        if !pools.is_empty() {
+            let pools: Vec<&str> = pools.into_iter().collect();
+            return obstacle(
+                &format!("data in the Ceph pool {} has fewer replicas than min_size", pools.join(", ")),
+                "wait until \"ceph -s\" shows all data as clean, and keep more replicas than min_size, each on its own node",
+            );
+        }
+        if self.metadata_servers.as_ref().is_some_and(|nodes| remaining(nodes) == 0) {
+            return obstacle("CephFS has no metadata server left", "run a metadata server on another node");
+        }
+        None
+    }
+}

@@ -1,0 +1,253 @@
+//! Reads everything that the forecast needs, on one member.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::Context;
+use formats::capacity::NodeCapacity;
+use formats::corosync_conf::CorosyncConf;
+use formats::facts::{ClusterConfig, NodeFacts, Quorum};
+use formats::network::Network;
+use formats::storages::LocalCeph;
+use host::Node;
+use observe::membership_state::MembershipState;
+use observe::replicas::{self, Replica};
+use tools::guests::{self, Kind};
+use tools::lrm::{self, ManagerStatus};
+use tools::{calendar, ceph, quorumtool};
+
+use super::ceph::Layout;
+use super::recovery::{self, HaGuest};
+use super::votes::Votes;
+use super::{Cause, Obstacle};
+use crate::eligibility::NodeCapabilities;
+use crate::{Config, recoverable};
+
+const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How far the reading may reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Other members and Ceph are queried too.
+    Cluster,
+    /// Only this node is queried, and only the guests that HA manages are read. The forecast is valid for its own loss.
+    OwnNode,
+}
+
+/// The state of a cluster, as far as it decides what a failure does.
+#[derive(Clone, Debug, Default)]
+pub struct Cluster {
+    pub(super) votes: Votes,
+    pub(super) quorum: Quorum,
+    /// The nodes that reset themselves when they lose quorum.
+    pub(super) armed: BTreeSet<String>,
+    /// The nodes on which HA places no guests.
+    pub(super) in_maintenance: BTreeSet<String>,
+    pub(super) guests: Vec<HaGuest>,
+    /// Each node's guests that HA does not manage, apart from templates.
+    pub(super) unmanaged: BTreeMap<String, Vec<String>>,
+    /// The free memory of each node that has reported it, in MiB.
+    pub(super) memory: BTreeMap<String, u64>,
+    /// The longest time between two runs of each replication schedule that repeats, in seconds.
+    pub(super) schedule_gaps: BTreeMap<String, u64>,
+    pub(super) ceph: Option<Layout>,
+    pub(super) unknown: Vec<String>,
+}
+
+impl Cluster {
+    /// Reads the state on the member with these facts. `capacities` are those that other members have reported. A cluster
+    /// without guests needs no further query, unless it has a quorum device.
+    pub fn read(
+        node: &Node,
+        facts: &NodeFacts,
+        mut capacities: BTreeMap<String, NodeCapacity>,
+        scope: Scope,
+    ) -> anyhow::Result<Self> {
+        let config = facts.cluster.as_ref().with_context(|| format!("{} is not in a cluster", facts.node))?;
+        let quorum =
+            facts.quorum.clone().with_context(|| format!("corosync on {} reports no votes", facts.node))?;
+        let votes = read_votes(node, config, &quorum)?.with_networks(facts, config.qdevice_host.as_deref());
+        let mut cluster = Self { votes, quorum, ..Self::default() };
+        if observe::all_guests(node)?.values().all(Vec::is_empty) {
+            return Ok(cluster);
+        }
+        let ha = Config::read(node)?;
+        if !ha.resources.is_empty() {
+            capacities.entry(facts.node.clone()).or_insert_with(|| facts.into());
+            let mut capabilities = NodeCapabilities::read(node, capacities)?;
+            cluster.add_replicas(node, &facts.node, &mut capabilities, scope)?;
+            cluster.add_ha_guests(node, config, &ha, capabilities)?;
+            cluster.add_ha_state(node)?;
+        }
+        if scope == Scope::Cluster {
+            cluster.add_unmanaged_guests(node, &ha)?;
+            cluster.add_schedules(node);
+            cluster.add_ceph(node)?;
+        }
+        Ok(cluster)
+    }
+
+    /// Adds the state of the jobs on the members that have not reported it.
+    fn add_replicas(
+        &mut self,
+        node: &Node,
+        own_name: &str,
+        capabilities: &mut NodeCapabilities,
+        scope: Scope,
+    ) -> anyhow::Result<()> {
+        for (member, guests) in observe::all_guests(node)? {
+            let ids: BTreeSet<u32> = guests.iter().map(|guest| guest.vmid).collect();
+            let jobs = capabilities.jobs.iter().filter(|job| job.is_enabled && ids.contains(&job.vmid));
+            let jobs: Vec<_> = jobs.filter(|job| job.target != member).cloned().collect();
+            // A node reports its replicas together with its storages.
+            let has_reported =
+                capabilities.capacities.get(&member).is_some_and(|known| known.storages.is_some());
+            let is_in_scope = member == own_name || scope == Scope::Cluster;
+            if jobs.is_empty()
+                || has_reported
+                || !is_in_scope
+                || !self.votes.membership.online.contains(&member)
+            {
+                continue;
+            }
+            let replicas = if member == own_name {
+                replicas::local(node, own_name)
+            } else {
+                replicas::states_on(node, &member).map(|states| {
+                    let replica = |job| {
+                        let state = states.for_job(&job);
+                        Replica { is_running: state.pid.is_some(), job, state }
+                    };
+                    jobs.into_iter().map(replica).collect()
+                })
+            };
+            match replicas.and_then(|replicas| replicas::stale(node, &replicas)) {
+                Ok(stale) => capabilities.capacities.entry(member).or_default().stale_replicas = stale,
+                Err(error) => self.unknown.push(format!("the age of the replicas of {member} ({error:#})")),
+            }
+        }
+        Ok(())
+    }
+
+    fn add_ha_guests(
+        &mut self,
+        node: &Node,
+        config: &ClusterConfig,
+        ha: &Config,
+        capabilities: NodeCapabilities,
+    ) -> anyhow::Result<()> {
+        let reported = capabilities.capacities.iter();
+        self.memory =
+            reported.filter_map(|(name, capacity)| Some((name.clone(), capacity.memory?))).collect();
+        let monitors = ceph::monitors(node)?;
+        let ceph_storages = LocalCeph { monitors: &monitors }.storages(&capabilities.storages);
+        let resources = recoverable::resources(node, config, ha)?;
+        self.guests = recovery::assess(&resources, &ha.placement(), capabilities, &ceph_storages);
+
+        let started = || self.guests.iter().filter(|guest| guest.is_started);
+        let is_unreported = |name: &&str| {
+            !self.memory.contains_key(*name) && started().any(|guest| guest.targets.contains_key(*name))
+        };
+        let unreported: Vec<&str> = self.votes.online().filter(is_unreported).collect();
+        if !unreported.is_empty() {
+            self.unknown.push(format!(
+                "the memory, bridges, CPUs and local files of {}",
+                super::text::list(&unreported)
+            ));
+        }
+        let unusual = started().filter(|guest| !guest.unknown_keys.is_empty());
+        let unusual: Vec<&str> = unusual.map(|guest| guest.sid.as_str()).collect();
+        if !unusual.is_empty() {
+            self.unknown.push(format!("unknown options of {}", super::text::list(&unusual)));
+        }
+        Ok(())
+    }
+
+    fn add_ha_state(&mut self, node: &Node) -> anyhow::Result<()> {
+        let manager = ManagerStatus::read(node)?;
+        self.in_maintenance = manager.nodes_in_maintenance().map(str::to_owned).collect();
+        for guest in &mut self.guests {
+            guest.unrecovered = unrecovered(&manager, &guest.sid);
+        }
+        for name in self.votes.online() {
+            // The LRM takes the watchdog as soon as it has seen a new resource.
+            let has_resource =
+                |guest: &HaGuest| guest.node == name && guest.is_started && guest.unrecovered.is_none();
+            if lrm::is_armed(node, name, &manager)? || self.guests.iter().any(has_resource) {
+                self.armed.insert(name.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    fn add_unmanaged_guests(&mut self, node: &Node, ha: &Config) -> anyhow::Result<()> {
+        let resources = ha.resources.iter().filter(|resource| resource.state() != "ignored");
+        let managed: BTreeSet<String> = resources.map(formats::ha_config::Section::sid).collect();
+        for (member, guests) in observe::all_guests(node)? {
+            for guest in guests {
+                let kind = Kind::from_vmlist(&guest.kind);
+                let sid = kind.sid(guest.vmid);
+                if !managed.contains(&sid) && !guests::config(node, &member, kind, guest.vmid)?.is_template {
+                    self.unmanaged.entry(member.clone()).or_default().push(sid);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_schedules(&mut self, node: &Node) {
+        let schedules: BTreeSet<&String> =
+            self.guests.iter().flat_map(|guest| guest.schedules.values()).collect();
+        for schedule in schedules {
+            match calendar::longest_gap(node, schedule) {
+                Ok(Some(gap)) => drop(self.schedule_gaps.insert(schedule.clone(), gap)),
+                Ok(None) => {
+                    self.unknown.push(format!("the data loss, because the schedule {schedule:?} ends"))
+                }
+                Err(error) => self.unknown.push(format!("the data loss ({error:#})")),
+            }
+        }
+    }
+
+    fn add_ceph(&mut self, node: &Node) -> anyhow::Result<()> {
+        let conf = node.pmxcfs().read(ceph::CONF)?.map(|text| formats::ceph::parse_global(&text));
+        let Some(conf) = conf.filter(|conf| !conf.monitors.is_empty()) else { return Ok(()) };
+        let networks =
+            [&conf.public_network, &conf.cluster_network].into_iter().flat_map(|list| list.split(','));
+        let networks: Vec<Network> = networks.filter_map(|network| network.trim().parse().ok()).collect();
+        match Layout::read(node, networks) {
+            Ok(layout) => self.ceph = Some(layout),
+            Err(error) => self.unknown.push(format!("whether Ceph stays writable ({error:#})")),
+        }
+        Ok(())
+    }
+}
+
+fn read_votes(node: &Node, config: &ClusterConfig, quorum: &Quorum) -> anyhow::Result<Votes> {
+    let conf = CorosyncConf::parse(&config.text)?;
+    let mut votes = Votes::from(MembershipState::from_facts(&conf, config, quorum.quorate));
+    if config.qdevice {
+        let flags = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().qdevices;
+        let gets_vote =
+            |nodeid: u32| flags.iter().any(|(id, flags)| *id == nodeid && flags.starts_with("A,V"));
+        let lacking = votes.membership.online_nodes().into_iter().filter(|member| !gets_vote(member.nodeid));
+        votes.without_device = lacking.map(|member| member.name.clone()).collect();
+    }
+    Ok(votes)
+}
+
+/// Returns the reason why the manager would not recover a resource (PVE/HA/Manager.pm, `manage`).
+fn unrecovered(manager: &ManagerStatus, sid: &str) -> Option<Obstacle> {
+    let (reason, remedy) = match manager.state_of(sid) {
+        _ if manager.is_disarmed() => ("HA is disarmed", "run sddc.pve.check, which says how to arm it"),
+        Some("error") => (
+            "HA does not recover a resource in the state error",
+            "fix the cause, and set the resource's state to disabled and then to started",
+        ),
+        Some("freeze") => {
+            ("HA does not recover a frozen resource", "start pve-ha-lrm on the resource's node")
+        }
+        _ => return None,
+    };
+    Some(Obstacle::new(Cause::Ha, reason, remedy))
+}
