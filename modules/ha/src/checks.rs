@@ -268,11 +268,13 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let guests = assess(subject)?;
     let mut problems = Vec::new();
     let mut remedies = BTreeSet::new();
+    let mut lacking = BTreeSet::new();
     for guest in &guests {
         let mut nodes_by_missing: BTreeMap<Vec<&str>, Vec<&str>> = BTreeMap::new();
         for (node, target) in guest.targets.iter().filter(|(_, target)| !target.missing.is_empty()) {
             let texts = target.missing.iter().map(|missing| missing.text.as_str());
             nodes_by_missing.entry(texts.collect()).or_default().push(node);
+            lacking.insert(node);
             remedies.extend(target.missing.iter().map(|missing| (missing.cause, missing.remedy.as_str())));
         }
         problems.extend(nodes_by_missing.iter().map(|(missing, nodes)| {
@@ -280,9 +282,18 @@ fn guests(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         }));
     }
     if !problems.is_empty() {
+        let remedies_are_for_replicas = remedies.iter().all(|(cause, _)| *cause == Cause::Replica);
         let remedies: Vec<&str> = remedies.into_iter().map(|(_, remedy)| remedy).collect();
         let hint = format!("{}. Or keep the guest off these nodes with a strict rule", remedies.join("; "));
-        return Finding::failed(problems.join("; "), hint);
+        // Replicas on a node that is off are bound to fall behind.
+        let mut offline = subject.cluster.offline();
+        offline.retain(|name| lacking.contains(name));
+        let is_due_to_offline = offline.len() == lacking.len() && remedies_are_for_replicas;
+        return Finding::failed_due_to(
+            problems.join("; "),
+            hint,
+            if is_due_to_offline { offline } else { Vec::new() },
+        );
     }
     let unusual = guests.iter().filter(|guest| !guest.unknown_keys.is_empty() && !guest.targets.is_empty());
     let unknown_options: Vec<String> =
@@ -505,6 +516,10 @@ mod tests {
             check.hint,
             "run \"pvesr enable 100-1\". Or keep the guest off these nodes with a strict rule"
         );
+        assert!(check.caused_by.is_empty());
+        fake.machine().online = Some(["pve2".to_owned()].into());
+        let check = run_checks(&fake, "").into_iter().find(|check| check.id == "ha-guests").unwrap();
+        assert_eq!(check.caused_by, ["pve3"]);
     }
 
     #[test]
