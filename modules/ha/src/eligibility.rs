@@ -66,6 +66,8 @@ pub enum Cause {
     Cpu,
     /// There is not enough memory.
     Memory,
+    /// HA has frozen the guest, which it usually does only for a moment.
+    Frozen,
     /// A strict rule allows only the guest's own node.
     Pinned,
 }

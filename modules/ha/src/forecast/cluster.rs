@@ -238,16 +238,19 @@ fn read_votes(node: &Node, config: &ClusterConfig, quorum: &Quorum) -> anyhow::R
 
 /// Returns the reason why the manager would not recover a resource (PVE/HA/Manager.pm, `manage`).
 fn unrecovered(manager: &ManagerStatus, sid: &str) -> Option<Obstacle> {
-    let (reason, remedy) = match manager.state_of(sid) {
-        _ if manager.is_disarmed() => ("HA is disarmed", "run sddc.pve.check, which says how to arm it"),
+    let (cause, reason, remedy) = match manager.state_of(sid) {
+        _ if manager.is_disarmed() => (Cause::Ha, "HA is disarmed", "arm it, as sddc.pve.check describes"),
         Some("error") => (
+            Cause::Ha,
             "HA does not recover a resource in the state error",
             "fix the cause, and set the resource's state to disabled and then to started",
         ),
-        Some("freeze") => {
-            ("HA does not recover a frozen resource", "start pve-ha-lrm on the resource's node")
-        }
+        Some("freeze") => (
+            Cause::Frozen,
+            "HA does not recover a frozen resource",
+            "wait until HA has resumed, or start pve-ha-lrm on the guest's node",
+        ),
         _ => return None,
     };
-    Some(Obstacle::new(Cause::Ha, reason, remedy))
+    Some(Obstacle::new(cause, reason, remedy))
 }

@@ -77,11 +77,11 @@ pub struct Restart {
 /// A reason why the cluster does not survive a failure.
 #[derive(Clone, Debug, Serialize, Documented, PartialEq, Eq)]
 pub struct Obstacle {
-    /// V(quorum), V(ceph), V(ha), V(rules), V(pinned) (a strict rule allows no other node), V(storage), V(replica),
+    /// V(quorum), V(ceph), V(ha), V(frozen), V(rules), V(pinned) (a strict rule allows no other node), V(storage), V(replica),
     /// V(bridge), V(device), V(file), V(cpu) or V(memory).
     #[result(kind = Str)]
     pub cause: Cause,
-    /// The HA guests that stay down.
+    /// The HA guests that can stay down.
     pub guests: Vec<String>,
     /// What goes wrong.
     pub reason: String,
@@ -194,20 +194,20 @@ impl Failure<'_> {
         let mut restarts: BTreeMap<Vec<&str>, Vec<String>> = BTreeMap::new();
         let mut obstacles = Obstacles::new(std::mem::take(&mut outcome.obstacles));
         for (guest, placement) in recovery::place(guests, &targets, &cluster.memory) {
-            let before_placement = guest.unrecovered.as_ref().or(ceph.filter(|_| guest.uses_ceph));
-            match before_placement.map_or(placement, |obstacle| Err(vec![obstacle.clone()])) {
-                Ok(nodes) => {
+            let mut reasons: Vec<Obstacle> =
+                guest.unrecovered.iter().chain(ceph.filter(|_| guest.uses_ceph)).cloned().collect();
+            match placement {
+                Ok(nodes) if reasons.is_empty() => {
                     for schedule in nodes.iter().filter_map(|name| guest.schedules.get(*name)) {
                         let gap = cluster.schedule_gaps.get(schedule).copied();
                         outcome.data_loss = outcome.data_loss.zip(gap).map(|(longest, gap)| longest.max(gap));
                     }
                     restarts.entry(nodes).or_default().push(guest.sid.clone());
                 }
-                Err(reasons) => {
-                    for reason in reasons {
-                        obstacles.add(reason, &guest.sid);
-                    }
-                }
+                placement => reasons.extend(placement.err().unwrap_or_default()),
+            }
+            for reason in reasons {
+                obstacles.add(reason, &guest.sid);
             }
         }
         outcome.obstacles = obstacles.list;

@@ -108,13 +108,13 @@ fn pair_without_a_quorum_device_resets_its_other_node_only_if_that_has_ha_guests
     fake.machine().put_guest(105, "lxc", "pve1", "");
     fake.machine().put_guest(900, "qemu", "pve1", "template: 1\n");
     let forecast = forecast(&fake);
-    assert_eq!(forecast.summary, "no node failure: vm:100 would stay down (2 of 2 votes, 2 needed)");
+    assert_eq!(forecast.summary, "no node failure: vm:100 could stay down (2 of 2 votes, 2 needed)");
     assert_eq!([&forecast.nodes[0].reset_nodes[..], &forecast.nodes[1].reset_nodes], [&[][..], &["pve1"]]);
     assert_eq!(
         forecast.details(),
         [
-            "If pve1 fails, vm:100 would stay down: quorum is lost.",
-            "If pve2 fails, vm:100 would stay down: quorum is lost, and HA resets pve1.",
+            "If pve1 fails, vm:100 could stay down: quorum is lost.",
+            "If pve2 fails, vm:100 could stay down: quorum is lost, and HA resets pve1.",
             "Remedy: add a quorum device (sddc.pve.qdevice) or a third node (sddc.pve.site)",
             "Without HA, and so down while their node is: ct:105.",
         ]
@@ -160,7 +160,7 @@ fn guest_is_unprotected_if_ha_may_choose_a_node_without_its_disks() {
     let unprotected = forecast(&fake);
     assert_eq!(
         unprotected.summary,
-        "not the failure of pve1: vm:100 would stay down (3 of 3 votes, 2 needed)"
+        "not the failure of pve1: vm:100 could stay down (3 of 3 votes, 2 needed)"
     );
     assert_eq!(unprotected.nodes[0].obstacles[0].reason, "HA may choose pve3, without scsi0 on tank");
     assert!(unprotected.remedy().unwrap().ends_with("run sddc.pve.zfs and then sddc.pve.ha"));
@@ -177,6 +177,18 @@ fn guest_is_unprotected_if_ha_may_choose_a_node_without_its_disks() {
         assert_eq!(json!(outcome.restarts), json!([{"guests": ["vm:100"], "nodes": ["pve2"]}]));
         assert_eq!((outcome.survives, outcome.data_loss), (Some(true), Some(900)));
     }
+}
+
+#[test]
+fn resource_that_is_still_frozen_does_not_hide_a_lasting_obstacle() {
+    let fake = replicated_guest();
+    fake.write(
+        "/etc/pve/ha/manager_status",
+        r#"{"service_status": {"vm:100": {"node": "pve1", "state": "freeze"}}}"#,
+    );
+    let forecast = forecast(&fake);
+    assert_eq!(obstacles(&forecast.nodes[0]), json!([["frozen", ["vm:100"]], ["storage", ["vm:100"]]]));
+    assert!(forecast.remedy().unwrap().contains("sddc.pve.zfs"));
 }
 
 #[test]
@@ -312,7 +324,7 @@ fn large_cluster_is_described_in_a_few_lines() {
     };
     add_resources(&fake, &(100..420).map(guest).collect::<Vec<_>>());
     let forecast = forecast(&fake);
-    assert!(forecast.summary.contains("and 314 more would stay down"), "{}", forecast.summary);
+    assert!(forecast.summary.contains("and 314 more could stay down"), "{}", forecast.summary);
     let details = forecast.details();
     assert!(details.len() <= 10 && details.iter().all(|line| line.len() < 250), "{details:#?}");
 }

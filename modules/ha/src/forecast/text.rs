@@ -20,7 +20,7 @@ pub fn describe_failures(count: usize) -> String {
     }
 }
 
-/// Completes the sentence "The cluster survives …".
+/// Returns the text of the line `Survives`.
 pub(super) fn summary(cluster: &Cluster, forecast: &Forecast) -> String {
     let failures = if !cluster.quorum.quorate {
         "no failures, because the cluster has no quorum".to_owned()
@@ -62,7 +62,7 @@ fn unprotected(forecast: &Forecast) -> String {
         obstacles().flat_map(|obstacle| &obstacle.guests).map(String::as_str).collect();
     let guests: Vec<&str> = guests.into_iter().collect();
     if !guests.is_empty() {
-        format!("{failures}: {} would stay down", list(&guests))
+        format!("{failures}: {} could stay down", list(&guests))
     } else if obstacles().any(|obstacle| obstacle.cause == Cause::Ceph) {
         format!("{failures}: Ceph would stop accepting writes")
     } else {
@@ -94,7 +94,7 @@ impl Obstacle {
         if self.guests.is_empty() {
             format!("if {lost} fails, {}", self.reason)
         } else {
-            format!("if {lost} fails, {} would stay down: {}", list(&self.guests), self.reason)
+            format!("if {lost} fails, {} could stay down: {}", list(&self.guests), self.reason)
         }
     }
 }

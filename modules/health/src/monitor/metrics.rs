@@ -126,14 +126,14 @@ pub(super) fn render(
     metrics.0
 }
 
-/// Renders the first reason why HA guests would stay down if this node failed. The check that reports the same cause may be
+/// Renders the first reason why HA guests could stay down if this node failed. The check that reports the same cause may be
 /// ignored, and a guest that a rule keeps on one node is meant to stay down.
 pub(super) fn render_obstacles(own_name: &str, obstacles: &[Obstacle], ignore: &[String]) -> String {
     let is_reported = |obstacle: &&Obstacle| {
         let check = match obstacle.cause {
             Cause::Pinned => return false,
             Cause::Quorum => "ha-votes",
-            Cause::Ha => "ha-manager",
+            Cause::Ha | Cause::Frozen => "ha-manager",
             _ => "ha-guests",
         };
         !obstacle.guests.is_empty() && !is_ignored(ignore, check, [&own_name.to_owned()])
@@ -142,7 +142,7 @@ pub(super) fn render_obstacles(own_name: &str, obstacles: &[Obstacle], ignore: &
     let mut metrics = MetricsText::default();
     metrics.add(
         "unprotected",
-        "Whether HA guests would stay down if this node failed, with the reason and the remedy.",
+        "Whether HA guests could stay down if this node failed, with the reason and the remedy.",
         first.map(|obstacle| {
             (vec![("finding", obstacle.describe(own_name)), ("hint", obstacle.remedy.clone())], 1.0)
         }),
@@ -218,7 +218,7 @@ mod tests {
             };
             render_obstacles("pve1", &[obstacle], &[ignore.to_owned()])
         };
-        let line = r#"sddc_pve_unprotected{finding="if pve1 fails, vm:100 would stay down: a \"reason\"",hint="fix it"} 1"#;
+        let line = r#"sddc_pve_unprotected{finding="if pve1 fails, vm:100 could stay down: a \"reason\"",hint="fix it"} 1"#;
         assert!(render(Cause::Replica, "ha-votes").contains(line));
         assert_eq!(render(Cause::Replica, "ha-guests"), "");
         assert_eq!(render(Cause::Pinned, "ha-votes"), "");

@@ -199,7 +199,7 @@ fn failure_tolerance_reflects_votes_and_quorum_options() {
 fn summary_begins_with_unprotected_guests_and_ends_with_their_remedy() {
     let text = summary(run_validation, |facts| facts["ha"]["resources"] = json!(["vm:100"]));
     assert_eq!(headline(&text), "The cluster oracle is healthy, but some HA guests are unprotected.");
-    assert!(text.contains("not the failure of pve1: vm:100 would stay down"), "{text}");
+    assert!(text.contains("not the failure of pve1: vm:100 could stay down"), "{text}");
     assert!(text.contains("To protect them, add the node's disks to pve_zfs_disks"), "{text}");
 }
 

@@ -198,7 +198,7 @@ const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
 - name: Stop unless the cluster survives the loss of any node
   ansible.builtin.assert:
     that: compared.forecast.is_protected
-    fail_msg: "The cluster survives {{ compared.forecast.summary }}"
+    fail_msg: "Survives: {{ compared.forecast.summary }}"
   run_once: true
 
 - name: Check that both links stay up for ten seconds
