@@ -2,6 +2,7 @@
 //! does this itself for its own guests.
 
 pub(crate) mod choice;
+mod leftovers;
 mod runs;
 mod transfers;
 
@@ -22,7 +23,7 @@ use servicing::maintenance::StoppedGuest;
 use servicing::outage::replicas::{self, Comparison, Verdict};
 use tools::guests::{self, Kind};
 use tools::lrm::ManagerStatus;
-use tools::{member_ssh, quorumtool};
+use tools::{member_ssh, quorumtool, zfs};
 
 use choice::{Evidence, Options};
 
@@ -39,7 +40,12 @@ pub(crate) struct Stranded {
 }
 
 /// Returns the node's replicated guests that HA does not recover. If the node is online, its own disks are compared too.
-pub(crate) fn stranded_guests(node: &Node, lost: &str, is_online: bool) -> anyhow::Result<Vec<Stranded>> {
+pub(crate) fn stranded_guests(
+    node: &Node,
+    lost: &str,
+    online: &BTreeSet<String>,
+) -> anyhow::Result<Vec<Stranded>> {
+    let is_online = online.contains(lost);
     let mut capabilities = NodeCapabilities::read(node, BTreeMap::new())?;
     let mut guests = Vec::new();
     for guest in guests_on(node, lost)? {
@@ -51,7 +57,15 @@ pub(crate) fn stranded_guests(node: &Node, lost: &str, is_online: bool) -> anyho
     let mut comparisons = replicas::compare(node, lost, !is_online, &guests)?;
     let configs = guests.iter().map(|guest| guests::config(node, lost, guest.kind, guest.vmid));
     let configs = configs.collect::<anyhow::Result<Vec<GuestConfig>>>()?;
-    let copies = comparisons.values().flat_map(|comparison| &comparison.copies);
+    let (mut finder, mut leftovers) = (leftovers::Finder::new(node)?, BTreeMap::new());
+    for (StoppedGuest { vmid, .. }, config) in guests.iter().zip(&configs) {
+        let Some(comparison) = comparisons.get(vmid) else { continue };
+        let members = online.iter().filter(|name| *name != lost && !comparison.copies.contains_key(*name));
+        let disks = zfs::replicated_datasets(&capabilities.storages, *vmid, config);
+        leftovers.insert(*vmid, finder.find(members, *vmid, &disks));
+    }
+    let copies =
+        comparisons.values().map(|comparison| &comparison.copies).chain(leftovers.values()).flatten();
     let targets: BTreeSet<&String> = copies.filter(|(_, copy)| copy.is_ok()).map(|(name, _)| name).collect();
     let mut transfers = BTreeMap::new();
     for target in targets {
@@ -62,13 +76,20 @@ pub(crate) fn stranded_guests(node: &Node, lost: &str, is_online: bool) -> anyho
     for (guest, config) in guests.into_iter().zip(configs) {
         let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };
         let hosted = HostedGuest { vmid: guest.vmid, kind: guest.kind, config: &config, current_node: lost };
-        // The replica of a disabled job counts too, because the copies themselves are compared.
-        capabilities.jobs =
-            comparison.jobs.iter().map(|(job, _)| Job { is_enabled: true, ..job.clone() }).collect();
+        let leftovers = &leftovers[&guest.vmid];
+        // The copy of a disabled or deleted job counts too, because the copies themselves are compared.
+        let job_to = |target: &String| Job {
+            vmid: guest.vmid,
+            target: target.clone(),
+            is_enabled: true,
+            ..Job::default()
+        };
+        capabilities.jobs = comparison.copies.keys().chain(leftovers.keys()).map(job_to).collect();
         let config_path = config_path(&guest, lost);
         let evidence = Evidence {
             guest: hosted,
             comparison: &comparison,
+            leftovers,
             capabilities: &capabilities,
             transfers: &transfers,
             is_node_online: is_online,

@@ -9,6 +9,7 @@ use servicing::maintenance::StoppedGuest;
 use servicing::outage::replicas::Comparison;
 use tools::zfs::{self, Datasets};
 
+use super::leftovers::{self, Copies};
 use super::runs::{self, Disk};
 use super::transfers::Transfer;
 
@@ -16,6 +17,8 @@ use super::transfers::Transfer;
 pub(super) struct Evidence<'a> {
     pub(super) guest: HostedGuest<'a>,
     pub(super) comparison: &'a Comparison,
+    /// The copies on the members that no job of the guest writes to.
+    pub(super) leftovers: &'a Copies,
     pub(super) capabilities: &'a NodeCapabilities,
     /// What each node with a replica is still receiving.
     pub(super) transfers: &'a BTreeMap<String, Vec<Transfer>>,
@@ -115,8 +118,11 @@ impl Replica {
 impl Evidence<'_> {
     pub(super) fn options(&self) -> Options {
         let copies = &self.comparison.copies;
-        let mut replicas: Vec<Replica> =
-            copies.iter().filter_map(|(node, copy)| self.assess(node, copy.as_ref().ok()?)).collect();
+        let mut replicas: Vec<Replica> = copies
+            .iter()
+            .chain(self.leftovers)
+            .filter_map(|(node, copy)| self.assess(node, copy.as_ref().ok()?))
+            .collect();
         replicas.sort_by_key(|replica| {
             (!replica.obstacles.is_empty(), replica.shortfalls.len(), Reverse(replica.time))
         });
@@ -153,6 +159,12 @@ impl Evidence<'_> {
         }
         shortfalls.extend(self.absent_inactive_disks(copy));
         shortfalls.extend(self.better_copies(node, copy));
+        shortfalls.extend(self.later_leftovers(node, copy));
+        if self.leftovers.contains_key(node) {
+            shortfalls.push(format!("no job replicates the guest to {node}"));
+        }
+        let unlisted = self.leftovers.values().filter_map(|leftover| leftover.as_ref().err());
+        notes.extend(unlisted.map(|reason| format!("A node without a job may have another copy: {reason}")));
         let unknown_keys = &self.guest.config.unknown_keys;
         if !unknown_keys.is_empty() {
             shortfalls.push(format!("it is unknown what {} needs on {node}", unknown_keys.join(", ")));
@@ -259,6 +271,16 @@ impl Evidence<'_> {
             }
         };
         others.filter(|(name, _)| *name != node).filter_map(describe).collect()
+    }
+
+    fn later_leftovers(&self, node: &str, copy: &Datasets) -> Vec<String> {
+        let describe = |(name, leftover): (&String, &Result<Datasets, String>)| {
+            let (dataset, _) = leftover.as_ref().ok()?.iter().find(|(dataset, theirs)| {
+                copy.get(*dataset).is_some_and(|ours| leftovers::is_later(theirs, ours))
+            })?;
+            Some(format!("{name} has a later state of {dataset}"))
+        };
+        self.leftovers.iter().filter(|(name, _)| *name != node).filter_map(describe).collect()
     }
 
     /// Proxmox VE reverses the job to the guest's new node, and keeps the others (PVE/ReplicationConfig.pm,

@@ -43,11 +43,9 @@ fn fail_over(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> W
     let mut stranded = Vec::new();
     for lost in &lost_nodes {
         ensure!(args.during.is_some() || known.contains(lost), "the cluster has no node {lost:?}");
-        let is_online = membership.online.contains(lost);
-        stranded
-            .extend(steps.attempt(node, "compare the replicas", || {
-                failover::stranded_guests(node, lost, is_online)
-            })?);
+        stranded.extend(steps.attempt(node, "compare the replicas", || {
+            failover::stranded_guests(node, lost, &membership.online)
+        })?);
     }
     let replicas: Vec<String> =
         stranded.iter().filter(|guest| !guest.is_intact).map(|guest| guest.options.describe()).collect();

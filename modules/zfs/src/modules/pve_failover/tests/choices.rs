@@ -217,3 +217,23 @@ fn no_name_and_no_playbook_starts_a_guest_whose_node_responds_at_any_address() {
     fake.write("/etc/hosts", "10.90.0.13 pve3\n");
     assert_says(&refusal(&fake, "100@pve2"), &["a host responds at 10.90.0.13 port 22"]);
 }
+
+#[test]
+fn a_copy_without_a_job_counts_only_if_it_is_later() {
+    let without_job_to_pve2 = |on_pve1: Disk, on_pve2: Disk| {
+        let fake = with_disks(CONFIG, &[on_pve1], &[on_pve2]);
+        fake.write(JOBS, "local: 100-0\n\ttarget pve1\n\tsource pve3\n");
+        fake
+    };
+    let fake = without_job_to_pve2(OLD, NEW);
+    assert_says(
+        &refusal(&fake, "100"),
+        &["pve2 has a later state of tank/vm-100-disk-0", "100@pve1", "100@pve2"],
+    );
+    call(&fake, json!({"guests": ["100@pve2"]}), false);
+    assert!(is_on(&fake, "pve2") && enabled_jobs(&fake) == 0);
+
+    let fake = without_job_to_pve2((&[SECOND], 0), OLD);
+    call(&fake, json!({"guests": ["100"]}), false);
+    assert!(is_on(&fake, "pve1") && enabled_jobs(&fake) == 1);
+}
