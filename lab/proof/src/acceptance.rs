@@ -80,6 +80,7 @@ mod vm_boot;
 mod votes;
 mod with_guests;
 mod zfs;
+mod zfs_histories;
 
 use std::time::Instant;
 

@@ -38,6 +38,7 @@ fn advised(output: &str, start: &str) -> Result<String> {
 fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     let node = Node::first(1)[0];
     let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), Kind::ZfsVirtualMachine, 5)?;
+    super::zfs_histories::replay(|command| machine.sh(command))?;
     let inventory = machine.inventory()?;
     let play = |playbook: &str, label: &str, variables: &Value| {
         ctx.play(playbook, label).inventory(inventory.clone()).args(["-e", &variables.to_string()])
