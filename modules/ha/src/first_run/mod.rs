@@ -142,16 +142,16 @@ fn loss(subject: Subject<'_>, disk: &str, original: &Dataset, copy: &Dataset) ->
         return Some(Obstacle::Children { disk, names: copy.children().to_vec() });
     }
     let guids: BTreeSet<&String> = original.snapshots().iter().map(|snapshot| &snapshot.guid).collect();
-    let (shared, own): (Vec<_>, Vec<_>) =
-        copy.snapshots().iter().partition(|snapshot| guids.contains(&snapshot.guid));
-    // A run of this job has left the copy without snapshots of its own. The source has therefore deleted the earlier ones
-    // itself, and the later ones hold no writes. A new job may merely reuse the ID of another.
-    let is_of_job =
-        |snapshot: &&Snapshot| snapshot.replication_run().is_some_and(|(id, _)| id == subject.job.id);
-    if !subject.is_new && shared.iter().any(is_of_job) {
-        return None;
-    }
-    let foreign = own.into_iter().filter(|snapshot| !snapshot.is_for_replication());
+    // A run of this job has left the copy without snapshots of its own, so the source has deleted the earlier ones itself.
+    // A new job may merely reuse the ID of another.
+    let last_run = copy.snapshots().iter().rposition(|snapshot| {
+        let is_of_job = snapshot.replication_run().is_some_and(|(id, _)| id == subject.job.id);
+        is_of_job && !subject.is_new && guids.contains(&snapshot.guid)
+    });
+    let foreign = copy.snapshots()[last_run.unwrap_or(0)..].iter().filter(|snapshot| {
+        let repeats_run = last_run.is_some() && snapshot.written == 0;
+        !(guids.contains(&snapshot.guid) || snapshot.is_for_replication() || repeats_run)
+    });
     let names: Vec<String> = foreign.map(|snapshot| snapshot.name.clone()).collect();
     (!names.is_empty()).then_some(Obstacle::OwnSnapshots { disk, names })
 }

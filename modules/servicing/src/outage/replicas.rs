@@ -20,7 +20,7 @@ pub enum Verdict {
     NoneNewer,
     /// This other node has more than the guest's node, and everything that any node has.
     NewestOn(String),
-    /// Another node has data that is missing on this node, but no copy is known to have everything, for this reason.
+    /// This node's copy falls short, but no other is known to have everything, for this reason.
     Ambiguous(String),
 }
 
@@ -155,7 +155,9 @@ impl Subject<'_> {
 
     fn verdict(&self, own: &Disks<'_>, others: &BTreeMap<&str, Disks<'_>>, unknown: Option<&str>) -> Verdict {
         let ahead = Vec::from_iter(others.iter().filter(|(_, disks)| has_data_missing_from(disks, own)));
-        let Some((first, _)) = ahead.first() else { return Verdict::NoneNewer };
+        let Some((first, _)) = ahead.first() else {
+            return self.mixed_runs(own).map_or(Verdict::NoneNewer, Verdict::Ambiguous);
+        };
         if let Some(reason) = unknown {
             return Verdict::Ambiguous(format!(
                 "{first} has data that is missing on {}, and {reason}",
@@ -177,6 +179,15 @@ impl Subject<'_> {
                 self.own_name
             )),
         }
+    }
+
+    /// Describes the disks in use if their last runs differ. This happens if the guest was on another node, and a run from
+    /// there stopped between two disks.
+    fn mixed_runs(&self, own: &Disks<'_>) -> Option<String> {
+        let names = self.config.volumes.iter().filter_map(|volume| self.dataset_of(volume));
+        let times: BTreeSet<u64> = names.filter_map(|name| own.get(name.as_str())?.replicated_at()).collect();
+        (times.len() > 1)
+            .then(|| format!("the disks on {} are from different replication runs", self.own_name))
     }
 
     fn dataset_of(&self, volume: &Volume) -> Option<String> {
