@@ -80,6 +80,8 @@ pub struct Cluster {
     archive: Option<(Guest, Vec<Job>)>,
     /// What the guest's disks held after each event since the guest was created, without the stray writes.
     states: Vec<BTreeMap<String, Data>>,
+    /// How many of those states there were when each node last had the guest, or received one of its disks.
+    last_updates: BTreeMap<Node, usize>,
     /// The writes that were made to a copy, and not by the guest.
     stray_writes: Data,
     write_count: u32,
@@ -105,6 +107,7 @@ impl Cluster {
             mirrored: BTreeSet::new(),
             archive: None,
             states: Vec::new(),
+            last_updates: BTreeMap::new(),
             stray_writes: Data::new(),
             write_count: 0,
             first_write: 0,
@@ -116,10 +119,15 @@ impl Cluster {
     /// Applies an event, and returns whether it was possible. An impossible event changes nothing but the time.
     pub fn apply(&mut self, event: Event) -> bool {
         self.zfs.now += SECONDS_PER_EVENT;
+        let first_command = self.zfs.log.len();
         let is_applied = self.try_apply(event).is_some();
         if is_applied {
             self.record_changes_by(event);
             self.states.extend(self.copy_on(self.guest.node));
+            let commands = self.zfs.log[first_command..].iter();
+            let receives = commands.filter(|(_, command)| matches!(command, Command::Receive { .. }));
+            let updated = receives.map(|((node, _), _)| *node).chain([self.guest.node]);
+            self.last_updates.extend(updated.map(|node| (node, self.states.len())));
         }
         is_applied
     }
@@ -152,10 +160,13 @@ impl Cluster {
     /// has a higher number. Returns `None` if there never was such a moment.
     pub fn moment_of(&self, node: Node) -> Option<usize> {
         let copy = self.copy_on(node)?;
-        self.states.iter().rposition(|state| copy.iter().all(|(disk, data)| state.get(disk) == Some(data)))
+        // After a rollback, the guest may again hold what an old copy holds, which does not make that copy newer.
+        let states = &self.states[..*self.last_updates.get(node)?];
+        states.iter().rposition(|state| copy.iter().all(|(disk, data)| state.get(disk) == Some(data)))
     }
 
-    fn copy_on(&self, node: Node) -> Option<BTreeMap<String, Data>> {
+    /// Returns what the guest has written to each of a node's copies, if the node has all disks.
+    pub fn copy_on(&self, node: Node) -> Option<BTreeMap<String, Data>> {
         let read = |disk: &String| Some((disk.clone(), &self.zfs.get(node, disk)?.data - &self.stray_writes));
         self.guest.disks.iter().map(read).collect()
     }
@@ -260,6 +271,7 @@ impl Cluster {
         self.guest = Guest { created: self.zfs.now, disks: Vec::new(), snapshots: Vec::new(), ..self.guest };
         self.jobs.clear();
         self.states.clear();
+        self.last_updates.clear();
         self.archive = None;
         self.first_write = self.write_count + 1;
         self.add_disk()?;

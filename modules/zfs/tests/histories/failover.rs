@@ -54,7 +54,11 @@ fn flaw(cluster: &Cluster, node: Node) -> Option<Flaw> {
         cluster.job_to(other).is_none()
             && matches!(last_receive, Some((_, Command::Receive { is_forced: false, .. })))
     };
-    let is_newer = |other: Node| cluster.moment_of(other) > Some(moment) && !is_backup(other);
+    let is_newer = |other: Node| {
+        cluster.moment_of(other) > Some(moment)
+            && cluster.copy_on(other) != cluster.copy_on(node)
+            && !is_backup(other)
+    };
     cluster.other_nodes().any(is_newer).then_some(Flaw::OlderThanAnother)
 }
 

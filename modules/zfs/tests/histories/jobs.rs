@@ -1,12 +1,12 @@
 //! `pve_ha` adds the jobs that the guest lacks, and `pve_start` releases those of a restored cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
 use formats::replication::JOBS;
 use ha::modules::pve_ha;
 use replication_model::zfs::Node;
-use replication_model::{Cluster, Job, Kind, VMID};
+use replication_model::{Cluster, Event, Fault, History, Job, Kind, Maker, VMID};
 use serde_json::json;
 use servicing::modules::pve_start;
 use servicing::outage::{Hold, restored};
@@ -43,13 +43,34 @@ fn a_released_job_deletes_only_older_states_and_succeeds() {
         let mut restored = cluster.clone();
         restored.restore();
         let targets: Vec<Node> = restored.jobs.iter().map(|job| job.target).collect();
-        Some((situation(&restored, &targets)?, restored.guest.node == cluster.guest.node))
+        let is_mixed = restored.moment_of(restored.guest.node).is_none();
+        Some((situation(&restored, &targets)?, restored.guest.node == cluster.guest.node, is_mixed))
     };
     check(3, situation, release_jobs, &[RELEASED, ADVISED, UNDECIDED]);
 }
 
+/// Histories that few seeds generate.
+#[test]
+fn a_restore_starts_no_mixed_disks_and_keeps_what_a_backup_tool_has_added_to_a_replica() {
+    use Event::*;
+    let interrupted = InterruptedRun("pve1", Fault::KilledAfter(1));
+    for events in [
+        vec![AddJob("pve2"), Archive, Run("pve2"), Write, RecoverOn("pve2"), interrupted],
+        vec![
+            AddJob("pve2"),
+            Run("pve2"),
+            Write,
+            ToolSnapshot("pve1"),
+            ToolCopiesTo("pve2"),
+            ToolPrunes("pve1"),
+        ],
+    ] {
+        assert_ne!(release_jobs(History { seed: 0, kind: Kind::Vm, events }.play()).unwrap(), RELEASED);
+    }
+}
+
 /// Returns for each target whether it has a copy, and how a run would harm it.
-fn situation(cluster: &Cluster, targets: &[Node]) -> Option<(Kind, Vec<(bool, Vec<Harm>)>)> {
+fn situation(cluster: &Cluster, targets: &[Node]) -> Option<impl Ord + use<>> {
     let describe = |target: &Node| {
         let mut harms: Vec<Harm> =
             harm::run(&mut cluster.clone(), target).into_iter().map(|(harm, _)| harm).collect();
@@ -117,9 +138,17 @@ fn release_jobs(mut cluster: Cluster) -> Verdict {
     let text = &reply.text;
     ensure!(!reply.has_failed, "{text}");
     if member.world().started_on.is_some() {
-        let moment = cluster
-            .moment_of(source)
-            .with_context(|| format!("the started disks are from different times: {text}"))?;
+        // Once the next run has removed the snapshot of a failed one, nothing tells a mixed state from the guest's own writes.
+        let last_run = |disk: &String| {
+            let snapshots = cluster.zfs.get(source, disk)?.snapshots.iter();
+            snapshots
+                .filter(|snapshot| Maker::of(snapshot) == Maker::Job)
+                .map(|snapshot| snapshot.created)
+                .max()
+        };
+        let runs: BTreeSet<u64> = cluster.guest.disks.iter().filter_map(last_run).collect();
+        let moment = cluster.moment_of(source);
+        ensure!(moment.is_some() || runs.len() < 2, "the started disks are from different times: {text}");
         let lacks_writes_of = |node: Node| {
             let data = |node: Node, disk: &str| {
                 cluster.zfs.get(node, disk).map(|copy| copy.data.clone()).unwrap_or_default()
@@ -129,7 +158,7 @@ fn release_jobs(mut cluster: Cluster) -> Verdict {
         let newer = cluster
             .jobs
             .iter()
-            .find(|job| cluster.moment_of(job.target) > Some(moment) && lacks_writes_of(job.target));
+            .find(|job| cluster.moment_of(job.target) > moment && lacks_writes_of(job.target));
         ensure!(
             newer.is_none(),
             "the guest was started, although the target of {newer:?} has a newer copy: {text}"
