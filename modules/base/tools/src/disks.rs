@@ -293,8 +293,11 @@ pub fn guest_devices(node: &Node, own_name: &str, kinds: &[Kind]) -> anyhow::Res
             let directory = format!("/etc/pve/nodes/{host}/{}", kind.directory());
             for file in node.pmxcfs().list(&directory)? {
                 let text = node.pmxcfs().read(&format!("{directory}/{file}"))?.unwrap_or_default();
-                let tokens = text
-                    .split(|character: char| character.is_whitespace() || [',', '='].contains(&character));
+                // The guest's notes are stored as comments.
+                let settings = text.lines().filter(|line| !line.starts_with('#'));
+                let is_separator =
+                    |character: char| character.is_whitespace() || [',', '='].contains(&character);
+                let tokens = settings.flat_map(|line| line.split(is_separator));
                 let devices = tokens.filter(|token| token.starts_with("/dev/"));
                 for device in devices.filter(|device| host == own_name || device.starts_with(NAME_DIRS[0])) {
                     if let Some(device) = node.canonicalize(device) {

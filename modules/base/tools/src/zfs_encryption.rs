@@ -8,7 +8,7 @@ use host::Node;
 use crate::{pmxcfs, zfs};
 
 /// Returns a member on which the dataset is encrypted, apart from those in `except`. If the dataset has storages, only their
-/// nodes count. Fails if a member cannot be asked and no other has the dataset.
+/// nodes count. Fails if one of these cannot be asked and no other has the dataset.
 pub fn encrypted_on(
     node: &Node,
     storages: &Storages,
@@ -35,7 +35,7 @@ pub fn encrypted_on(
             Err(error) => failure = Some(error),
         }
     }
-    match failure.filter(|_| !is_plain) {
+    match failure.filter(|_| !is_plain && !its_storages.is_empty()) {
         Some(error) => Err(error.context(format!("it is unknown whether the other nodes encrypt {dataset}"))),
         None => Ok(None),
     }

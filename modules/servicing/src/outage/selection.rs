@@ -2,15 +2,18 @@
 //! running. After a reinstallation, they are the guests that are started at boot or by HA, provided that their disks
 //! exist.
 
-use std::collections::BTreeSet;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use formats::replication::Job;
 use host::Node;
 use tools::guests::{self, Kind};
+use tools::zfs;
+use tools::zpool::{self, Pool};
 
 use super::hold::Hold;
 use super::jobs::Inspector;
-use super::replicas::{self, Verdict};
+use super::replicas::{self, Comparison, Verdict};
 use super::restored::{self, HELD_REPLICATION};
 use super::start::AT_BOOT;
 use super::{disks, replica_advice, resources};
@@ -66,15 +69,15 @@ impl Selection {
         let managed = resources::managed_guests(node)?;
         let is_restored = restored::is_held(node)?;
         let incomplete = disks::guests_with_missing_disks(node, own_name, &local_guests)?;
-        // In a running cluster, the jobs of a guest with a missing disk fail, and must stay enabled for its failover.
-        let is_complete = |guest: &&StoppedGuest| incomplete.iter().all(|(other, _)| other != *guest);
+        let uncompared = incomplete.iter().filter(|_| !is_restored).map(|(guest, _)| guest.clone());
+        let uncompared: Vec<StoppedGuest> = uncompared.collect();
+        let comparisons = replicas::compare(node, own_name, false, &uncompared)?;
+        let failing = guests_whose_jobs_fail(node, own_name, &uncompared, &comparisons)?;
         let compared: Vec<StoppedGuest> =
-            local_guests.iter().filter(|guest| is_restored || is_complete(guest)).cloned().collect();
+            local_guests.iter().filter(|guest| !failing.contains(&guest.vmid)).cloned().collect();
         self.compare_replicas(node, own_name, &compared, is_restored)?;
         let mut unstartable: BTreeSet<u32> = self.outdated.iter().map(|guest| guest.vmid).collect();
         self.kept_stopped.extend(self.outdated.iter().filter(|guest| managed.contains(&guest.vmid)).cloned());
-        let uncompared = incomplete.iter().filter(|_| !is_restored).map(|(guest, _)| guest.clone());
-        let comparisons = replicas::compare(node, own_name, false, &Vec::from_iter(uncompared))?;
         for (guest, reason) in incomplete {
             let (name, is_managed) = (guest.display_name(), managed.contains(&guest.vmid));
             let advice = comparisons.get(&guest.vmid).map_or_else(String::new, |comparison| {
@@ -169,6 +172,34 @@ impl Selection {
             .iter()
             .try_for_each(|(job, _)| node.remove(&format!("{HELD_REPLICATION}/{}", job.id)).map(drop))
     }
+}
+
+/// Returns the guests that have lost a replicated disk for good. Their jobs fail before they send anything, so they can stay
+/// enabled, and resume after a failover. Any other missing disk, such as an image, does not stop a job.
+fn guests_whose_jobs_fail(
+    node: &Node,
+    own_name: &str,
+    guests: &[StoppedGuest],
+    comparisons: &BTreeMap<u32, Comparison>,
+) -> anyhow::Result<BTreeSet<u32>> {
+    let storages = observe::storage_list(node)?;
+    // If the disks cannot be searched, any pool may yet be imported.
+    let importable = LazyCell::new(|| zpool::import::importable(node).ok());
+    let may_return = |dataset: &String| {
+        let has_dataset = |pool: &Pool| dataset.split('/').next() == Some(&pool.name);
+        importable.as_ref().is_none_or(|pools| pools.iter().any(has_dataset))
+    };
+    let mut failing = BTreeSet::new();
+    for guest in guests {
+        let Some(comparison) = comparisons.get(&guest.vmid) else { continue };
+        let config = guests::config(node, own_name, guest.kind, guest.vmid)?;
+        let datasets = zfs::replicated_datasets(&storages, guest.vmid, &config);
+        let is_lost = comparison.own_copy.as_ref().is_ok_and(|copy| {
+            datasets.iter().any(|dataset| !copy.contains_key(dataset) && !may_return(dataset))
+        });
+        failing.extend(is_lost.then_some(guest.vmid));
+    }
+    Ok(failing)
 }
 
 /// Returns the guests that pve-guests.service starts. It leaves HA guests to HA (PVE/API2/Nodes.pm, `startall`).

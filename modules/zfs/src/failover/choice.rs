@@ -209,12 +209,19 @@ impl Evidence<'_> {
 
     fn obstacles(&self, node: &str, copy: &Datasets, mut missing: Vec<String>) -> Vec<String> {
         let path = self.config_path;
+        let lacks_replicated_disk = !missing.is_empty();
         missing.extend(self.capabilities.missing_for_recovery(self.guest, node));
         let mut obstacles = Vec::new();
         if !missing.is_empty() {
             obstacles.push(format!(
                 "{node} lacks {}. To start the guest without that, delete the lines that refer to it from {path}",
                 missing.join(", ")
+            ));
+        }
+        // A job deletes the disks that the guest no longer has (PVE/CLI/pvesr.pm, `prepare_local_job`).
+        for (id, other) in self.overwriting_jobs(node).iter().filter(|_| lacks_replicated_disk) {
+            obstacles.push(format!(
+                "First run \"pvesr disable {id}\", or that job would then delete the disk on {other}"
             ));
         }
         for Transfer { volume, pids } in self.transfers.get(node).into_iter().flatten() {
@@ -229,6 +236,10 @@ impl Evidence<'_> {
         if let Some(lock) = &self.guest.config.lock {
             let lines = if lock == "suspended" { "lines \"lock\" and \"vmstate\"" } else { "line \"lock\"" };
             obstacles.push(format!("The guest is locked ({lock}): delete the {lines} from {path}"));
+        }
+        if !missing.is_empty() || self.guest.config.lock.is_some() {
+            // The edit removes the evidence that the replica is this guest's.
+            obstacles.push("After the edit, you may have to choose the replica by name".to_owned());
         }
         obstacles
     }

@@ -149,6 +149,8 @@ impl Member {
                     let target = self.fake.path(directory).join(format!("{VMID}.conf"));
                     std::fs::rename(self.fake.path(file), target)?;
                 }
+                // This belongs to the advice to give up a disk, which no history follows.
+                ["pvesr", "disable", _] => continue,
                 ["pvesr", "enable", id] => {
                     let text = self.fake.machine().read(JOBS);
                     let enable = |section: &str| match section.starts_with(&format!("local: {id}\n")) {

@@ -156,6 +156,31 @@ fn a_reinstated_node_with_outdated_disks_neither_starts_nor_replicates_them() {
 }
 
 #[test]
+fn jobs_of_a_guest_with_a_missing_disk_stay_enabled_only_if_they_cannot_run() {
+    let enabled = "local: 100-0\n\ttarget pve2\n\n";
+    let later = format!("{REPLICA_DATASETS}tank/vm-100-disk-0@__replicate_100-0_2__\t512\t4\n");
+    let unimported = fake::zfs::output("foreign", "zpool import");
+    for (own_listing, importable, expected) in [
+        (REPLICA_DATASETS, "", DISABLED),
+        ("", &unimported, DISABLED),
+        ("", "", enabled),
+        ("tank\t9\t1\n", "", enabled),
+    ] {
+        let fake = member();
+        fake.machine().guests.running.clear();
+        Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
+        put_disk_on_zfs(&fake);
+        fake.write(VM_100, "onboot: 1\nscsi0: first:vm-100-disk-0\nide2: local:iso/lost.iso,media=cdrom\n");
+        fake.write(REPLICATION, enabled);
+        fake.on(|_, cmd| exited(0, "").filter(|_| cmd.line().starts_with("zpool status")));
+        fake.answer("zpool import", 0, importable);
+        with_zfs(&fake, [own_listing, &later, ""]);
+        let warnings = start(&fake, &[])["warnings"].to_string();
+        assert_eq!(fake.machine().read(REPLICATION), expected, "{own_listing}: {warnings}");
+    }
+}
+
+#[test]
 fn reinstalled_node_points_to_the_newest_replica_of_a_lost_disk() {
     let later = format!("{REPLICA_DATASETS}tank/vm-100-disk-0@__replicate_100-1_1700000000__\t512\t4\n");
     for (own_listing, expected) in [

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use formats::inventory::is_node_name;
+use formats::replication::Job;
 use host::Node;
 use servicing::maintenance::StoppedGuest;
 use servicing::outage::restored;
@@ -58,6 +59,8 @@ struct Relocation {
     accepted: Vec<String>,
     /// The jobs to disable, each with the node whose copy it would overwrite.
     held_jobs: Vec<(String, String)>,
+    /// The jobs that are already disabled, each with the node that it would write to.
+    disabled_jobs: Vec<(String, String)>,
 }
 
 /// Whether the guest is to be started, or why not.
@@ -84,6 +87,9 @@ impl Planner<'_> {
         // If this replica is in doubt, any other copy may turn out to be the one that the user needs.
         let mut held_jobs = replica.overwriting_jobs.clone();
         held_jobs.retain(|(id, _)| !replica.shortfalls.is_empty() && !obsolete_jobs.contains(id));
+        let mut disabled = observe::replicas::jobs(self.node)?;
+        disabled.retain(|job| job.vmid == guest.vmid && !job.is_enabled && !obsolete_jobs.contains(&job.id));
+        let with_target = |job: &Job| (job.id.clone(), job.target_from(&replica.node).to_owned());
         Ok(Failover {
             guest: guest.clone(),
             target: replica.node.clone(),
@@ -92,6 +98,7 @@ impl Planner<'_> {
                 replica_age: replica.age.clone(),
                 accepted: replica.shortfalls.clone(),
                 held_jobs,
+                disabled_jobs: disabled.iter().map(with_target).collect(),
             }),
             start: self.start(guest, lost)?,
             obsolete_jobs,
@@ -183,7 +190,8 @@ impl Failover {
     /// Returns what is left for the user to do.
     pub(super) fn warnings(&self) -> Vec<String> {
         let name = self.guest.display_name();
-        let held = self.held_jobs().iter().map(|(id, other)| {
+        let already_disabled = self.relocation.iter().flat_map(|relocation| &relocation.disabled_jobs);
+        let held = self.held_jobs().iter().chain(already_disabled).map(|(id, other)| {
             format!("{name} is not replicated to {other}: once you no longer need the copy there, run \"pvesr enable {id}\"")
         });
         let disabled = (self.start == Start::DisabledInHa).then(|| {

@@ -124,9 +124,24 @@ fn a_name_does_not_make_up_for_what_the_node_lacks() {
     ] {
         let fake = with_disks(&format!("{CONFIG}{setting}\n"), &[], &[OLD]);
         for entry in ["100", "100@pve2"] {
-            assert_says(&refusal(&fake, entry), &[expected, LOST_CONFIG]);
+            assert_says(&refusal(&fake, entry), &[expected, LOST_CONFIG, "choose the replica by name"]);
         }
+        let would_delete_original = expected.contains("vm-100-disk-1");
+        assert_eq!(refusal(&fake, "100").contains("pvesr disable 100-1"), would_delete_original);
     }
+}
+
+#[test]
+fn a_job_that_was_already_disabled_is_mentioned() {
+    let fake = with_disks(CONFIG, &[], &[OLD]);
+    let changed_at = fake.path(JOBS).metadata().unwrap().modified().unwrap();
+    let jobs = fake.machine().read(JOBS).replace("target pve2", "disable 1\n\ttarget pve2");
+    fake.write(JOBS, jobs);
+    std::fs::File::open(fake.path(JOBS)).unwrap().set_modified(changed_at).unwrap();
+    assert_says(
+        &call(&fake, json!({"guests": ["100"]}), false)["warnings"].to_string(),
+        &["pvesr enable 100-1"],
+    );
 }
 
 #[test]

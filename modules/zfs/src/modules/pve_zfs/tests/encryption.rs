@@ -59,6 +59,9 @@ fn a_member_that_cannot_be_asked_may_have_encrypted_the_dataset() {
     let fake = member("tank/secret");
     fake.on(|_, cmd| (cmd.program == "ssh").then(|| Ok(Output { code: Some(255), ..Output::default() })));
     assert_refused(&fake, mirror(), "it is unknown whether the other nodes encrypt tank/secret");
+    // Without a storage, no guest has disks there.
+    fake.write(STORAGES, "");
+    assert_eq!(call(&fake, mirror(), true)["refusals"], json!([]));
 }
 
 #[test]

@@ -71,6 +71,13 @@ fn the_label_of_a_disk_that_dropped_out_does_not_count() {
 }
 
 #[test]
+fn a_disk_that_a_guests_notes_mention_does_not_belong_to_the_guest() {
+    let fake = node_with(Some("foreign"));
+    fake.machine().put_guest(100, "qemu", "pve1", &format!("#the data is on {} and /dev/vdb1\n", disk(2)));
+    assert_eq!(call(&fake, json!({}), false)["has_pool"], true);
+}
+
+#[test]
 fn the_pool_of_a_guest_is_never_imported() {
     for (recording, device) in [("exported", disk(2)), ("foreign", "/dev/vdb1".to_owned())] {
         let fake = node_with(Some(recording));
