@@ -9,6 +9,7 @@ use host::Node;
 use serde_json::Value;
 use tools::ceph;
 
+use super::recovery::HaGuest;
 use super::votes::CorosyncNetwork;
 use super::{Cause, Obstacle};
 
@@ -84,34 +85,50 @@ impl Layout {
         corosync.network.as_ref().is_some_and(overlaps)
     }
 
-    /// Returns the reason why Ceph stops accepting writes when these nodes are down.
-    pub(super) fn obstacle(&self, down: &BTreeSet<&str>, loses_network: bool) -> Option<Obstacle> {
+    /// Returns why Ceph stops accepting writes when these nodes are down.
+    pub(super) fn outage(&self, down: &BTreeSet<&str>, loses_network: bool) -> Option<Outage> {
         let remaining = |nodes: &[String]| nodes.iter().filter(|name| !down.contains(name.as_str())).count();
-        let obstacle = |reason: &str, remedy: &str| Some(Obstacle::new(Cause::Ceph, reason, remedy));
+        let outage = |reason: &str, remedy: &str, pools: Option<Vec<Option<String>>>| {
+            Some(Outage { obstacle: Obstacle::new(Cause::Ceph, reason, remedy), pools })
+        };
         if loses_network {
-            return obstacle(
+            return outage(
                 "Ceph loses its network",
                 "connect the nodes to that network with bonds to two switches",
+                None,
             );
         }
         if remaining(&self.monitors) * 2 <= self.monitor_count {
-            return obstacle(
-                "Ceph's monitors lose their quorum",
-                "run monitors on three nodes, and bring all of them online",
-            );
+            let remedy = "run monitors on three nodes, and bring all of them online";
+            return outage("Ceph's monitors lose their quorum", remedy, None);
         }
         let too_small = self.groups.iter().filter(|group| remaining(&group.nodes) < group.min_size);
         let pools: BTreeSet<&str> = too_small.map(|group| group.pool.as_str()).collect();
         if !pools.is_empty() {
             let pools: Vec<&str> = pools.into_iter().collect();
-            return obstacle(
+            return outage(
                 &format!("data in the Ceph pool {} has fewer replicas than min_size", pools.join(", ")),
                 "wait until \"ceph -s\" shows all data as clean, and keep more replicas than min_size, each on its own node",
+                Some(pools.iter().map(|pool| Some((*pool).to_owned())).collect()),
             );
         }
         if self.metadata_servers.as_ref().is_some_and(|nodes| remaining(nodes) == 0) {
-            return obstacle("CephFS has no metadata server left", "run a metadata server on another node");
+            let remedy = "run a metadata server on another node";
+            return outage("CephFS has no metadata server left", remedy, Some(vec![None]));
         }
         None
+    }
+}
+
+/// A part of Ceph that stops accepting writes.
+pub(super) struct Outage {
+    pub(super) obstacle: Obstacle,
+    /// The pools, in the form of [`HaGuest::ceph_pools`], unless all of Ceph is affected.
+    pools: Option<Vec<Option<String>>>,
+}
+
+impl Outage {
+    pub(super) fn affects(&self, guest: &HaGuest) -> bool {
+        guest.ceph_pools.iter().any(|pool| self.pools.as_ref().is_none_or(|pools| pools.contains(pool)))
     }
 }

@@ -139,22 +139,24 @@ impl Cluster {
         let reported = capabilities.capacities.iter();
         self.memory =
             reported.filter_map(|(name, capacity)| Some((name.clone(), capacity.memory?))).collect();
+        let reported = capabilities.capacities.iter().filter(|(_, capacity)| capacity.storages.is_some());
+        let with_storages: BTreeSet<String> = reported.map(|(name, _)| name.clone()).collect();
         let monitors = ceph::monitors(node)?;
         let ceph_storages = LocalCeph { monitors: &monitors }.storages(&capabilities.storages);
         let resources = recoverable::resources(node, config, ha)?;
         self.guests = recovery::assess(&resources, &ha.placement(), capabilities, &ceph_storages);
 
         let started = || self.guests.iter().filter(|guest| guest.is_started);
-        let is_unreported = |name: &&str| {
-            !self.memory.contains_key(*name) && started().any(|guest| guest.targets.contains_key(*name))
+        let is_target = |name: &&str| started().any(|guest| guest.targets.contains_key(*name));
+        let targets: Vec<&str> = self.votes.online().filter(is_target).collect();
+        let mut note = |facts: &str, is_reported: &dyn Fn(&str) -> bool| {
+            let unreported: Vec<&str> = targets.iter().copied().filter(|name| !is_reported(name)).collect();
+            if !unreported.is_empty() {
+                self.unknown.push(format!("{facts} {}", super::text::list(&unreported)));
+            }
         };
-        let unreported: Vec<&str> = self.votes.online().filter(is_unreported).collect();
-        if !unreported.is_empty() {
-            self.unknown.push(format!(
-                "the memory, bridges, CPUs and local files of {}",
-                super::text::list(&unreported)
-            ));
-        }
+        note("the memory, bridges, CPUs and local files of", &|name| self.memory.contains_key(name));
+        note("whether the storages are active on", &|name| with_storages.contains(name));
         let unusual = started().filter(|guest| !guest.unknown_keys.is_empty());
         let unusual: Vec<&str> = unusual.map(|guest| guest.sid.as_str()).collect();
         if !unusual.is_empty() {

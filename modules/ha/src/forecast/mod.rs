@@ -170,12 +170,11 @@ impl Failure<'_> {
             }
             outcome.obstacles.push(obstacle);
         }
-        let ceph_obstacle =
-            cluster.ceph.as_ref().and_then(|ceph| ceph.obstacle(&down, self.breaks_ceph_network));
-        outcome.is_ceph_writable = cluster.ceph.as_ref().map(|_| ceph_obstacle.is_none());
-        outcome.obstacles.extend(ceph_obstacle.clone());
+        let ceph_outage = cluster.ceph.as_ref().and_then(|ceph| ceph.outage(&down, self.breaks_ceph_network));
+        outcome.is_ceph_writable = cluster.ceph.as_ref().map(|_| ceph_outage.is_none());
+        outcome.obstacles.extend(ceph_outage.iter().map(|outage| outage.obstacle.clone()));
         if !self.quorate.is_empty() {
-            self.recover(cluster, &stranded, ceph_obstacle.as_ref(), &mut outcome);
+            self.recover(cluster, &stranded, ceph_outage.as_ref(), &mut outcome);
         }
         outcome.survives = Some(outcome.obstacles.is_empty());
         outcome
@@ -186,7 +185,7 @@ impl Failure<'_> {
         &self,
         cluster: &Cluster,
         guests: &[&HaGuest],
-        ceph: Option<&Obstacle>,
+        ceph: Option<&ceph::Outage>,
         outcome: &mut Outcome,
     ) {
         let in_service = |name: &&str| !cluster.in_maintenance.contains(*name);
@@ -194,8 +193,8 @@ impl Failure<'_> {
         let mut restarts: BTreeMap<Vec<&str>, Vec<String>> = BTreeMap::new();
         let mut obstacles = Obstacles::new(std::mem::take(&mut outcome.obstacles));
         for (guest, placement) in recovery::place(guests, &targets, &cluster.memory) {
-            let mut reasons: Vec<Obstacle> =
-                guest.unrecovered.iter().chain(ceph.filter(|_| guest.uses_ceph)).cloned().collect();
+            let outage = ceph.filter(|outage| outage.affects(guest)).map(|outage| &outage.obstacle);
+            let mut reasons: Vec<Obstacle> = guest.unrecovered.iter().chain(outage).cloned().collect();
             match placement {
                 Ok(nodes) if reasons.is_empty() => {
                     for schedule in nodes.iter().filter_map(|name| guest.schedules.get(*name)) {

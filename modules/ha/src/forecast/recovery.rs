@@ -26,7 +26,10 @@ pub(crate) struct HaGuest {
     pub(crate) is_started: bool,
     /// In MiB.
     pub(crate) memory: u64,
-    pub(crate) uses_ceph: bool,
+    /// The pool of each of its volumes on the cluster's own Ceph, or `None` for a volume on CephFS.
+    pub(crate) ceph_pools: Vec<Option<String>>,
+    /// The first of the guests that the rules keep on the same node as this one, including itself.
+    group: String,
     /// The options in its configuration that this release does not know.
     pub(crate) unknown_keys: Vec<String>,
     /// The other nodes on which the rules allow it to run.
@@ -55,8 +58,10 @@ pub(crate) fn assess(
     ceph_storages: &[String],
 ) -> Vec<HaGuest> {
     let index = RuleIndex::new(rules);
+    // A stopped guest does not count as being on its node (PVE/HA/Usage.pm, `get_used_service_nodes`).
+    let started = resources.iter().filter(|guest| guest.resource.state() == "started");
     let node_of: BTreeMap<String, &String> =
-        resources.iter().map(|guest| (guest.resource.sid(), &guest.current_node)).collect();
+        started.map(|guest| (guest.resource.sid(), &guest.current_node)).collect();
     let mut jobs: BTreeMap<u32, Vec<Job>> = BTreeMap::new();
     for job in std::mem::take(&mut capabilities.jobs) {
         jobs.entry(job.vmid).or_default().push(job);
@@ -81,11 +86,16 @@ pub(crate) fn assess(
             Some((name.clone(), job.schedule.clone()))
         };
         let separated = colocated.iter().flat_map(|member| ha_config::separated_from(rules, member));
+        let ceph_pool = |id: &String| {
+            let storage = capabilities.storages.get(id).filter(|_| ceph_storages.contains(id))?;
+            Some((storage.kind == "rbd").then(|| storage.value("pool").unwrap_or("rbd").to_owned()))
+        };
         guests.push(HaGuest {
             node: current_node.clone(),
             is_started: resource.resource.state() == "started",
             memory: config.memory,
-            uses_ceph: config.volumes.iter().any(|volume| ceph_storages.contains(&volume.storage)),
+            ceph_pools: config.volumes.iter().filter_map(|volume| ceph_pool(&volume.storage)).collect(),
+            group: colocated.first().cloned().unwrap_or_default(),
             unknown_keys: config.unknown_keys.clone(),
             targets: resource.targets.iter().map(target).collect(),
             separated_from: separated
@@ -110,6 +120,7 @@ pub(crate) fn place<'g, 'n>(
 ) -> Vec<(&'g HaGuest, Placement<'n>)> {
     let mut free: BTreeMap<&str, u64> = memory.iter().map(|(name, free)| (name.as_str(), *free)).collect();
     let mut placed: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut groups: BTreeMap<&str, &str> = BTreeMap::new();
     let mut order: Vec<(usize, &HaGuest)> = guests.iter().copied().enumerate().collect();
     // The largest guests come first, because they fit on the fewest nodes.
     order.sort_by_key(|(_, guest)| Reverse(guest.memory));
@@ -119,7 +130,7 @@ pub(crate) fn place<'g, 'n>(
             // A node that has not reported its memory may have enough.
             let roomiest =
                 nodes.iter().copied().max_by_key(|name| free.get(name).copied().unwrap_or(u64::MAX));
-            let roomiest = roomiest.unwrap_or_default();
+            let roomiest = *groups.entry(&guest.group).or_insert(roomiest.unwrap_or_default());
             if let Some(free) = free.get_mut(roomiest) {
                 *free = free.checked_sub(guest.memory).ok_or_else(|| {
                     vec![Obstacle::new(

@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const STORAGES: &str =
-    "nfs: nas\n\tserver x\n\nzfspool: tank\n\tpool tank\n\tnodes pve1,pve2\n\nrbd: vms\n\tpool vms\n";
+const STORAGES: &str = "nfs: nas\n\tserver x\n\nzfspool: tank\n\tpool tank\n\tnodes pve1,pve2\n\nrbd: vms\n\tpool vms\n\nrbd: fast\n\tpool fast\n";
 const SHARED_DISK: &str = "memory: 1024\nscsi0: nas:a.qcow2\n";
 
 /// Returns pve1 in a cluster with these votes, and with link `n` in the network 10.(88+n).0.0/24.
@@ -68,7 +67,10 @@ fn add_resources(fake: &Fake, guests: &[(u32, &str, &str)]) {
 
 fn read(fake: &Fake, memory: &[u64]) -> Cluster {
     let capacity = |(number, memory): (u32, &u64)| {
-        (format!("pve{number}"), NodeCapacity { memory: Some(*memory), ..NodeCapacity::default() })
+        // The node itself reads the state of its replicas, unless it has reported its storages.
+        let storages = (number > 1)
+            .then(|| ["nas", "tank", "vms", "fast"].map(|id| (id.to_owned(), Default::default())).into());
+        (format!("pve{number}"), NodeCapacity { memory: Some(*memory), storages, ..NodeCapacity::default() })
     };
     let facts = gather(&fake.node(), Duration::from_secs(9));
     Cluster::read(&fake.node(), &facts, (1..).zip(memory).map(capacity).collect(), Scope::Cluster).unwrap()
@@ -231,7 +233,33 @@ fn guests_share_the_memory_of_the_other_nodes_and_unreported_memory_is_unknown()
     assert!(predict(&read(&fake, &[0, 2048, 1024])).is_protected);
     assert_eq!(obstacles(&predict(&read(&fake, &[0, 2047, 1024])).nodes[0]), json!([["memory", ["vm:102"]]]));
     let unknown = predict(&read(&fake, &[0, 0]));
-    assert_eq!(unknown.details(), ["Unknown: the memory, bridges, CPUs and local files of pve3."]);
+    assert_eq!(
+        unknown.details(),
+        [
+            "Unknown: the memory, bridges, CPUs and local files of pve3; whether the storages are active on pve3."
+        ]
+    );
+    fake.write(
+        "/etc/pve/ha/rules.cfg",
+        "resource-affinity: one\n\taffinity positive\n\tresources vm:100,vm:101,vm:102\n",
+    );
+    assert!(!predict(&read(&fake, &[0, 2048, 2048])).is_protected);
+}
+
+#[test]
+fn stopped_guest_does_not_keep_another_off_its_node() {
+    let fake = member(&[1, 1, 1]);
+    add_resources(
+        &fake,
+        &[(100, "pve1", SHARED_DISK), (101, "pve2", SHARED_DISK), (102, "pve3", SHARED_DISK)],
+    );
+    fake.write(
+        "/etc/pve/ha/rules.cfg",
+        "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101,vm:102\n",
+    );
+    assert!(!forecast(&fake).is_protected);
+    fake.write("/etc/pve/ha/resources.cfg", "vm: 100\n\nvm: 101\n\nvm: 102\n\tstate stopped\n");
+    assert!(forecast(&fake).is_protected);
 }
 
 #[test]
@@ -269,7 +297,10 @@ fn loss_of_a_network_resets_the_nodes_that_have_no_other_link() {
 fn ceph_needs_its_monitors_and_enough_replicas() {
     let with_groups = |acting: &[&[u32]], quorum: &[&str]| {
         let fake = member(&[1, 1, 1]);
-        add_resources(&fake, &[(100, "pve1", "scsi0: vms:vm-100-disk-0\n")]);
+        add_resources(
+            &fake,
+            &[(100, "pve1", "scsi0: vms:vm-100-disk-0\n"), (101, "pve1", "scsi0: fast:vm-101-disk-0\n")],
+        );
         fake.write(
             "/etc/pve/ceph.conf",
             "[global]\n\tmon_host = 10.88.0.11\n\tpublic_network = 10.88.0.11/24\n",
