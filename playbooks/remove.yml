@@ -1,7 +1,7 @@
 ---
 # Removes nodes from their cluster and cleans up their leftovers. A reachable node is first separated from the cluster. An unreachable node
 # must be powered off.
-#   ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 [--check --diff]
+#   ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 [-e pve_leave_migrate=true] [--check --diff]
 - name: Find the nodes in the inventory
   ansible.builtin.import_playbook: nodes.yml
   vars:
@@ -22,7 +22,8 @@
       sddc.pve.pve_site:
         step: show_summary
         summary:
-          modules: [sddc.pve.pve_failover, sddc.pve.pve_cluster_member]
+          modules: [sddc.pve.pve_failover, sddc.pve.pve_retire, sddc.pve.pve_cluster_member]
+          changes: ["{{ ('add the quorum device' if ansible_check_mode else 'the quorum device was added') if __pve_leave_plan.adds_device else '' }}"]
           next: "{{ 'Remove ' ~ __pve_still_listed | join(', ') ~ ' from the inventory, or join again with sddc.pve.site.' if __pve_still_listed else '' }}"
       vars:
         __pve_still_listed: "{{ __pve_leave_plan.turns | map(attribute='name') | select('in', __pve_inventory.host_of) | list }}"

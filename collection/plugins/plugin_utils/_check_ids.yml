@@ -156,6 +156,7 @@ Removing a node:
   ha-active: false
   ceph-services: true
   replication: true
+  backup-job: true
   exit-node: false
   login-key: true
   qdevice: false

@@ -20,7 +20,7 @@ VALIDATE = "sddc.pve.pve_cluster_validate"
 FIRST_WRITES = {
     "ceph": "Remove lost nodes from Ceph",
     "ha": "Configure HA",
-    "leave": "Disarm HA",
+    "leave": "Start the requested guests from their replicas",
     "links": "Disarm HA",
     "qdevice": "Install corosync-qdevice on the members",
     "readdress": "Disarm HA",

@@ -35,8 +35,6 @@ typed 'pvesm remove {}' {}=typed; [ -e "$(pvesm path "$(qm config 900 | sed -n '
 printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
 typed 'pvesr list'; says 901-0
 typed 'pvesr status'; says LastSync
-typed 'pvesr delete JOB' JOB=901-0; grep -q remove_job /etc/pve/replication.cfg
-typed 'pvesr delete JOB --force' JOB=901-0; [ "$(grep -c 901-0 /etc/pve/replication.cfg)" = 0 ]
 : >/etc/pve/replication.cfg
 
 printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg

@@ -61,6 +61,7 @@ mod recommended_commands;
 mod recover;
 mod refusals;
 mod report;
+mod retire;
 mod rollback;
 mod runbooks;
 mod secrets;
@@ -397,6 +398,7 @@ const LISTS: &[&[Scenario]] = &[
     ceph_volumes::SCENARIOS,
     zfs::SCENARIOS,
     failover::SCENARIOS,
+    retire::SCENARIOS,
     ceph_upgrade::SCENARIOS,
     major_upgrade::SCENARIOS,
     ha::SCENARIOS,

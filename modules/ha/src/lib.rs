@@ -27,6 +27,7 @@ use host::Node;
 
 pub use apply::apply;
 pub use plan::{Plan, Step, plan};
+pub use replication::replacement;
 
 /// The file that defines the HA resources.
 pub const RESOURCES_FILE: &str = "/etc/pve/ha/resources.cfg";

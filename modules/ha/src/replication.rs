@@ -1,6 +1,8 @@
 //! Plans and adds the replication jobs that HA guests on local ZFS need: one to each node on which HA may start them.
 //! Existing jobs are never changed.
 
+pub mod replacement;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -138,7 +138,9 @@ pub fn by_playbook() -> Vec<Table> {
         Table {
             playbooks: &["maintenance", "update", "upgrade"],
             title: "Taking a node out of service",
-            text: "To ignore one of them, add its ID to `pve_ignore_checks`.".into(),
+            text: "To ignore one of them, add its ID to `pve_ignore_checks`. When `remove` moves guests, it also checks the \
+                   memory, space, pools and release of their new nodes, and their settings."
+                .into(),
             checks: maintenance::REFUSALS.to_vec(),
         },
         Table {

@@ -14,7 +14,14 @@ use regex::Regex;
 const REPORTERS: [(&str, &[&str]); 8] = [
     ("Changing the corosync configuration", &["membership/src/conf_guard.rs"]),
     ("Diagnoses", &["membership/src/recovery"]),
-    ("Removing a node", &["membership/src/leave/removal", "membership/src/modules/pve_cluster_member"]),
+    (
+        "Removing a node",
+        &[
+            "membership/src/leave/removal",
+            "membership/src/modules/pve_cluster_member",
+            "servicing/src/modules/pve_retire",
+        ],
+    ),
     ("Resetting a node", &["membership/src/modules/pve_cluster_reset"]),
     ("Quorum device", &["membership/src/qdevice"]),
     ("Taking a node out of service", &["servicing/src/maintenance", "servicing/src/modules/pve_maintenance"]),

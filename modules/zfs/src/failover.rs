@@ -233,13 +233,3 @@ pub(crate) fn start(
     );
     Ok(())
 }
-
-/// Deletes a job without cleaning up its target, which no longer exists.
-pub(crate) fn delete_job(node: &Node, id: &str) -> anyhow::Result<()> {
-    let output = tools::pvesh::Change::new("", "delete", format!("/cluster/replication/{id}"))
-        .with("force", "1")
-        .run(node)?;
-    let exists = observe::replicas::jobs(node)?.iter().any(|job| job.id == id);
-    ensure!(!exists, "Proxmox VE failed to delete replication job {id}: {}", tools::pvesh::reason(&output));
-    Ok(())
-}

@@ -57,7 +57,7 @@ impl Action {
                 ..Self::default()
             });
         }
-        if ["debian", "maintenance"].contains(&task.action.trim_start_matches("sddc.pve.pve_")) {
+        if ["debian", "maintenance", "retire"].contains(&task.action.trim_start_matches("sddc.pve.pve_")) {
             return unsupported(format!("the action plugin {}", task.action));
         }
         if task.action == SITE {

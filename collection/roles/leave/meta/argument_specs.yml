@@ -7,6 +7,9 @@ argument_specs:
         must be powered off. The role checks this as far as it can, using the cluster's state and the node's addresses.
       - A member then removes the node from the cluster, and every member removes the node's leftovers. The first member keeps a copy of
         them under C(/var/lib/sddc-pve/removed), where the ten newest copies are retained. Finally the remaining cluster is validated.
+      - Each replicated guest gets another replica before it loses the one on a leaving node. The nodes are taken out of the storages, the
+        jobs, the HA rules and the state of HA. If an even number of nodes remains and the inventory has a QNetd host, they get a quorum
+        device.
       - All checks run before the first node is changed. If a run is interrupted, the next run resumes it.
       - Runs on the whole group. Remove the node from the inventory afterwards, otherwise C(sddc.pve.site) joins it to the cluster again.
     options:
@@ -19,6 +22,12 @@ argument_specs:
         type: bool
         default: false
         description: Whether an unreachable node is an error, as it is for a rejoin.
+      pve_leave_migrate:
+        type: bool
+        default: false
+        description: >-
+          Whether to migrate all guests and templates of a working node to the remaining nodes, including their local disks. Containers are
+          restarted. Otherwise a node that has guests is refused.
       pve_leave_guests:
         type: list
         elements: int
@@ -46,6 +55,9 @@ argument_specs:
         type: int
         default: 180
         description: Timeout in seconds for separating a node, and for removing it.
+      pve_maintenance_timeout: {declared_in: maintenance}
+      pve_qdevice_state: {declared_in: qdevice}
+      pve_qdevice_group: {declared_in: qdevice}
       pve_ha_disarm: {declared_in: cluster}
       pve_audit: {declared_in: cluster}
       pve_validate_timeout: {declared_in: cluster}

@@ -22,12 +22,16 @@
     cluster_name: "{{ cluster_name }}"
     nodes: >-
       {{ (__pve_reachable | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
-      only=['node', 'state', 'cluster', 'ha', 'root_keys'])).values() | list }}
+      only=['node', 'state', 'cluster', 'ha', 'root_keys', 'guests'])).values() | list }}
     # Pass the actual node names, regardless of how the user specified the nodes.
     leave: "{{ pve_leave_nodes | map('extract', __pve_found) }}"
     unknown: "{{ __pve_inventory.unknown | list }}"
     reachable: "{{ pve_leave_reachable }}"
     returns: "{{ __pve_leave_returns | default(false) }}"
+    migrate: "{{ pve_leave_migrate }}"
+    guests: "{{ __pve_leave_kept }}"
+    has_qnetd: "{{ __pve_leave_has_qnetd }}"
+    excluded: "{{ groups[pve_group] | difference(ansible_play_hosts_all) }}"
     ignore: "{{ query('sddc.pve.ignored', 'removal', pve_leave_ignore, about=pve_leave_nodes | map('extract', __pve_found) | list) }}"
     disarm: "{{ pve_ha_disarm }}"
     timeout: "{{ pve_leave_timeout }}"
@@ -75,8 +79,8 @@
     cluster_name: "{{ cluster_name }}"
     state: absent
     nodes: "{{ __pve_leave_plan.turns | map(attribute='node') }}"
-    guests: "{{ [pve_leave_guests] | flatten | join(',') | split(',') | select | list }}"
-    moving_guests: "{{ __pve_leave_failovers }}"
+    guests: "{{ __pve_leave_kept }}"
+    moving_guests: "{{ __pve_leave_failovers + __pve_leave_plan.moving }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
     foreseen: "{{ __pve_leave_plan.foreseen }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"
@@ -97,11 +101,16 @@
   run_once: true
   when: __pve_leave_unknown | length > 0
 
+- name: Plan where the guests and replicas go
+  ansible.builtin.include_tasks: plan_guests.yml
+  when: __pve_leave_affects_guests
+
 - name: Check whether the nodes can be separated
   sddc.pve.pve_cluster_reset:
     confirm: "{{ cluster_name }}"
     scope: leaving
     guests: "{{ pve_leave_guests }}"
+    moving_guests: "{{ __pve_leave_plan.moving }}"
     ignore: "{{ __pve_leave_plan.separation_ignores }}"
   check_mode: true
   changed_when: false
@@ -113,6 +122,15 @@
     name: sddc.pve.qdevice
     tasks_from: host
   when: __pve_leave_plan.device == 'returns'
+
+- name: Check whether the remaining nodes can get a quorum device
+  ansible.builtin.include_role:
+    name: sddc.pve.qdevice
+    tasks_from: foresee
+  vars:
+    __pve_qdevice_leaving: "{{ __pve_leave_names }}"
+    __pve_qdevice_staying: "{{ __pve_leave_members }}"
+  when: __pve_leave_plan.adds_device
 
 # The validation would reject these problems after the removal.
 - name: Check that the remaining members are healthy
@@ -143,6 +161,10 @@
       when: __pve_leave_failovers | length > 0 and not ansible_check_mode
       run_once: true
       any_errors_fatal: true
+
+    - name: Move the guests and replicas
+      ansible.builtin.include_tasks: move_guests.yml
+      when: __pve_leave_affects_guests and not ansible_check_mode
 
     - name: Remove the nodes
       ansible.builtin.import_tasks: remove.yml

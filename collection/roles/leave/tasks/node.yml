@@ -7,10 +7,20 @@
     confirm: "{{ cluster_name }}"
     scope: leaving
     guests: "{{ pve_leave_guests }}"
+    moving_guests: "{{ __pve_leave_plan.moving }}"
     ignore: "{{ __pve_leave_plan.separation_ignores }}"
     timeout: "{{ pve_leave_timeout }}"
   register: __pve_left
   when: inventory_hostname == __pve_removal.host
+  any_errors_fatal: true
+
+# A node that keeps its Ceph daemons would also switch off the exporter of the cluster's Ceph.
+- name: Stop writing the cluster's metrics on the node
+  sddc.pve.pve_metrics:
+    state: absent
+  when:
+    - inventory_hostname == __pve_removal.host
+    - not __pve_leave_returns | default(false) and 'ceph-services' not in __pve_leave_plan.separation_ignores
   any_errors_fatal: true
 
 - name: Remove the node and its leftovers from the cluster

@@ -36,6 +36,25 @@
             tasks_from: resume
           # If the nodes rejoin, the cluster role restores the device afterwards.
           when: __pve_leave_plan.device is string and not __pve_leave_returns | default(false)
+
+    - name: Add the quorum device
+      when: __pve_leave_plan.adds_device and inventory_hostname in __pve_leave_members and not ansible_check_mode
+      block:
+        - name: Query the remaining members
+          sddc.pve.pve_cluster_info:
+          register: __pve_leave_info
+          any_errors_fatal: true
+
+        - name: Pass the facts to the qdevice role
+          ansible.builtin.set_fact:
+            __pve_info: "{{ __pve_leave_info }}"
+
+        - name: Set up the quorum device
+          ansible.builtin.include_role:
+            name: sddc.pve.qdevice
+            tasks_from: present
+          vars:
+            __pve_qdevice_is_step: true
   always:
     - name: Report where the removal has stopped
       sddc.pve.pve_site:

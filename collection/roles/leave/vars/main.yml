@@ -22,15 +22,26 @@ __pve_leave_unknown: >-
 
 # The result of separating the current node. If there is a result, the node has confirmed that its corosync is stopped.
 __pve_separation: "{{ hostvars[__pve_removal.host].__pve_left | default({}) if __pve_removal.host else {} }}"
-# In check mode the node is still a member or the quorum device is still configured, so a member would refuse to remove the node from
+# In check mode the node is still a member, and still has its guests, jobs and quorum device, so a member would refuse to remove it from
 # corosync.conf.
 __pve_leave_is_simulated: >-
-  {{ ansible_check_mode and (__pve_separation.changed | default(false) or __pve_leave_plan.device is string or __pve_leave_failovers | length > 0) }}
+  {{ ansible_check_mode and (__pve_separation.changed | default(false) or __pve_leave_plan.device is string or __pve_leave_affects_guests) }}
 
 # The results from the members that still accept a removed node's key.
 __pve_leave_exposed: "{{ __pve_leave_keys.results | selectattr('key_files', 'defined') | selectattr('key_files') | list }}"
 
 __pve_leave_unreachable: "{{ __pve_leave_plan.turns | rejectattr('host') | map(attribute='name') | list }}"
-# The guests to start from their replicas. The guests of a node that is reachable are migrated by the user instead.
+# The guests to start from their replicas. The guests of a node that is reachable are migrated instead.
 __pve_leave_failovers: "{{ __pve_leave_replicas.guests | default([]) }}"
 __pve_leave_failover_hint: To start guests from their newest replicas, list their IDs in pve_failover_guests. Newer data is lost.
+
+__pve_leave_kept: "{{ [pve_leave_guests] | flatten | join(',') | split(',') | select | list }}"
+# Whether guests are moved or get other replicas. If so, __pve_leave_guest_plan has the plan.
+__pve_leave_affects_guests: >-
+  {{ not __pve_leave_returns | default(false)
+  and (__pve_leave_check.has_replicas | default(false) or (__pve_leave_plan.moving + __pve_leave_failovers) | length > 0) }}
+__pve_leave_guest_ignores: >-
+  {{ query('sddc.pve.ignored', 'removal', pve_leave_ignore, about=__pve_leave_names) + query('sddc.pve.ignored', 'maintenance', about=__pve_leave_names) }}
+
+__pve_leave_has_qnetd: >-
+  {{ pve_qdevice_state == 'present' and (pve_qdevice_host is defined or groups[pve_qdevice_group] | default([]) | length > 0) }}

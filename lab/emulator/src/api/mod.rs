@@ -32,7 +32,7 @@ pub mod updatecerts;
 pub mod user_cfg;
 mod users;
 mod worker;
-mod zfs;
+pub mod zfs;
 
 use std::collections::BTreeMap;
 

@@ -70,3 +70,19 @@ pub fn delete_replication_job(request: &Request<'_>, id: &str) -> ApiResult {
         )
     })
 }
+
+/// Removes the jobs of this node's guests that are marked for removal, as `pvescheduler` does (PVE/Replication.pm).
+pub fn remove_marked_jobs(host: &Host) -> Result<(), ApiError> {
+    const JOBS: &str = "/etc/pve/replication.cfg";
+    for (header, settings) in sections::read(host, JOBS) {
+        let vmid = header.trim_start_matches("local: ").split('-').next().unwrap_or_default();
+        let is_local =
+            ["lxc", "qemu-server"].iter().any(|kind| host.exists(&format!("/etc/pve/{kind}/{vmid}.conf")));
+        if is_local && settings.contains_key("remove_job") {
+            lock::with_cluster_lock(host, "file-replication_cfg", || {
+                sections::change(host, JOBS, &header, "DELETE", Params::new(), ApiError::die("no such job\n"))
+            })?;
+        }
+    }
+    Ok(())
+}

@@ -66,6 +66,9 @@ pub fn run(host: &Host) -> ExitCode {
 /// Runs one round of the LRM and the CRM. Returns whether the node's watchdog is armed, or `None` without quorum.
 fn round(host: &Host, crm: &mut Crm, lrm: &mut Lrm) -> Option<bool> {
     let cluster = corosync::cluster_state(host).filter(|cluster| cluster.is_quorate)?;
+    if crate::api::zfs::remove_marked_jobs(host).is_err() {
+        eprintln!("pvescheduler: could not remove a replication job in this round");
+    }
     let is_ha_in_use = !config::resources(host).is_empty() || host.exists(COMMANDS) || host.exists(MANAGER);
     if !is_ha_in_use {
         return Some(false);

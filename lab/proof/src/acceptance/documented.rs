@@ -201,6 +201,7 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
         "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e pve_ignore_checks=ceph-services",
         "ceph-leaves",
     ),
+    ("ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e pve_leave_migrate=true", "retire"),
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1", "provision"),
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1,node2,node3", "provision"),
 ];

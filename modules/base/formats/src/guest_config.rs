@@ -150,6 +150,8 @@ pub struct Volume {
     pub is_image: bool,
     /// Whether the volume is a linked clone, which depends on the data of its template.
     pub is_linked_clone: bool,
+    /// The ID of that template.
+    pub template: Option<u32>,
     /// The ID of the guest that owns the volume according to its name.
     pub owner: Option<u32>,
     /// Whether the guest's replication jobs include the volume (PVE/QemuConfig.pm, `get_replicatable_volumes`).
@@ -400,6 +402,7 @@ fn parse_volume(key: &str, value: &str) -> Option<Volume> {
         is_regenerated,
         is_image: is_cd && !is_regenerated,
         is_linked_clone: is_linked_clone(path),
+        template: template(path),
         owner: owner(path),
         is_replicated: !is_cd && flag(value, "replicate") != Some(false),
     })
@@ -427,6 +430,14 @@ fn parse_size_mib(size: &str) -> Option<u64> {
     let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(suffix, _)| size.ends_with(*suffix));
     let (number, power) = unit.map_or((size, 0), |(suffix, power)| (size.trim_end_matches(suffix), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)
+}
+
+/// Returns the ID of the template of a linked clone.
+fn template(path: &str) -> Option<u32> {
+    let (template, _) = path.rsplit_once('/')?;
+    template.split([':', '/']).find_map(|name| {
+        name.strip_prefix("base-").or_else(|| name.strip_prefix("basevol-"))?.split('-').next()?.parse().ok()
+    })
 }
 
 /// Returns whether a volume ID denotes a linked clone, such as `tank:base-100-disk-0/vm-101-disk-0` or

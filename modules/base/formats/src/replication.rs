@@ -1,7 +1,7 @@
 //! Parses the storage replication jobs in `replication.cfg`, which copy guest disks to other nodes, and the state of
 //! each job (PVE/ReplicationState.pm).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
@@ -59,6 +59,38 @@ pub fn jobs(bytes: &[u8]) -> Vec<Job> {
     }
     jobs.retain(|job| first_ids[&(job.vmid, job.target.clone())] == job.id);
     jobs
+}
+
+/// Returns the IDs of the jobs that are marked for removal. The scheduler of the guest's node removes them.
+pub fn being_removed(bytes: &[u8]) -> BTreeSet<String> {
+    let sections = SectionFile::from_bytes(Dialect::Replication, bytes).into_sections();
+    sections.filter(|section| section.value("remove_job").is_some()).map(|section| section.id).collect()
+}
+
+/// Adds a job that has all other settings of the job `model`, such as its rate limit and comment.
+pub fn with_copy(bytes: &[u8], model: &str, job: &Job) -> anyhow::Result<Vec<u8>> {
+    let mut file = SectionFile::from_bytes(Dialect::Replication, bytes);
+    anyhow::ensure!(file.get(&job.id).is_none(), "replication job {} has just been added", job.id);
+    let Some(mut section) = file.get(model).cloned() else {
+        anyhow::bail!("replication job {model} has just been removed")
+    };
+    section.rename(&job.id);
+    section.set("target", &job.target);
+    if let Some(source) = &job.source {
+        section.set("source", source);
+    }
+    file.upsert(section);
+    Ok(file.to_bytes())
+}
+
+/// Marks jobs for removal. Proxmox VE deletes their snapshots on the guest's node, and leaves the copies on their
+/// targets alone (PVE/Replication.pm, `replicate`).
+pub fn with_removal(bytes: &[u8], ids: &[String]) -> Vec<u8> {
+    let mut file = SectionFile::from_bytes(Dialect::Replication, bytes);
+    for section in file.sections_mut().filter(|section| ids.contains(&section.id)) {
+        section.set("remove_job", "local");
+    }
+    file.to_bytes()
 }
 
 /// Returns the enabled job that replicates a guest's disks to `node`.

@@ -9,6 +9,8 @@ pub const STATE_DIR: &str = "/var/lib/sddc-pve";
 pub const NONCES: &str = "/etc/pve/priv/sddc-pve-seen";
 /// Records which nodes are in maintenance, and where their guests were moved.
 pub const MAINTENANCE: &str = "/etc/pve/priv/sddc-pve/maintenance";
+/// Records which replication jobs take over from the nodes that are being removed.
+pub const REPLACEMENTS: &str = "/etc/pve/priv/sddc-pve/replacements";
 /// Records that this collection has disarmed HA, and until when.
 pub const HA_DISARMED: &str = "/etc/pve/priv/sddc-pve/ha-disarmed";
 /// Records the host of a quorum device that was temporarily removed while nodes join or leave.

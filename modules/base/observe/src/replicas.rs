@@ -1,7 +1,7 @@
 //! The status of the replication jobs of this node's guests. A job's status is available only on the node that owns the
 //! guest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
@@ -48,6 +48,11 @@ impl Replica {
 /// Returns all replication jobs of the cluster.
 pub fn jobs(node: &Node) -> anyhow::Result<Vec<Job>> {
     Ok(replication::jobs(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default()))
+}
+
+/// Returns the IDs of the jobs that are marked for removal.
+pub fn being_removed(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+    Ok(replication::being_removed(&node.pmxcfs().read_bytes(JOBS)?.unwrap_or_default()))
 }
 
 /// Returns the IDs of the jobs that write to a node, or will do so once Proxmox VE has reversed them after a failover.

@@ -64,13 +64,25 @@ pub fn paused(node: &Node, timeout: Duration) -> anyhow::Result<Vec<u32>> {
 
 /// Returns the IDs of the guests of one type that are running or paused on this node.
 pub fn running(node: &Node, kind: Kind, timeout: Duration) -> anyhow::Result<Vec<u32>> {
-    let list = Cmd::new(kind.program(), ["list"], timeout);
+    list_running(node, kind, || Ok(node.run(&Cmd::new(kind.program(), ["list"], timeout))?))
+}
+
+/// Like [`running`], for another member.
+pub fn running_on(node: &Node, name: &str, kind: Kind) -> anyhow::Result<Vec<u32>> {
+    list_running(node, kind, || run_on(node, name, kind, &["list"], COMMAND_TIMEOUT))
+}
+
+fn list_running(
+    node: &Node,
+    kind: Kind,
+    list: impl Fn() -> anyhow::Result<Output>,
+) -> anyhow::Result<Vec<u32>> {
     Deadline::after(node, LIST_RETRY_TIMEOUT).wait(
         node,
         &format!("\"{} list\"", kind.program()),
         POLL_INTERVAL,
         || {
-            let output = node.run(&list)?;
+            let output = list()?;
             Ok(match output.is_success() {
                 true => Progress::Done(parse_running(kind, &output.stdout)),
                 false => Progress::Pending(output.tail()),
@@ -97,8 +109,20 @@ fn parse_running(kind: Kind, text: &str) -> Vec<u32> {
 /// Returns the QEMU machine type of a running virtual machine, which may differ from the one in its configuration.
 pub fn running_machine_type(node: &Node, vmid: u32, timeout: Duration) -> anyhow::Result<Option<String>> {
     let output = node.run_ok(&Cmd::new("qm", ["status", &vmid.to_string(), "--verbose"], timeout))?;
-    let machine = output.stdout.lines().find_map(|line| line.strip_prefix("running-machine:"));
-    Ok(machine.map(|machine| machine.trim().to_owned()))
+    Ok(parse_machine_type(&output.stdout))
+}
+
+/// Like [`running_machine_type`], for a virtual machine on another member.
+pub fn running_machine_type_on(node: &Node, name: &str, vmid: u32) -> anyhow::Result<Option<String>> {
+    let output =
+        run_on(node, name, Kind::Qemu, &["status", &vmid.to_string(), "--verbose"], COMMAND_TIMEOUT)?;
+    anyhow::ensure!(output.is_success(), "cannot read the status of VM {vmid} on {name}: {}", output.tail());
+    Ok(parse_machine_type(&output.stdout))
+}
+
+fn parse_machine_type(status: &str) -> Option<String> {
+    let machine = status.lines().find_map(|line| line.strip_prefix("running-machine:"));
+    machine.map(|machine| machine.trim().to_owned())
 }
 
 /// How long a migration is given to clean up after SIGTERM. Both programs forward the signal to the migration worker,

@@ -28,13 +28,46 @@ pub const DISARM_HINT: &str = "run \"ha-manager crm-command disarm-ha freeze\", 
 pub const UNFREEZE_HINT: &str = "for each frozen resource, run \"ha-manager set SID --state ignored\", wait 30 seconds, and restore its previous \
      state, for example with \"ha-manager set SID --state started\"";
 
+/// The path of the HA manager's status file.
+pub const MANAGER_STATUS: &str = "/etc/pve/ha/manager_status";
+
 /// The HA manager's status file, which has the location and state of each resource and the state of each node.
 pub struct ManagerStatus(Value);
 
 impl ManagerStatus {
     /// Reads the status. It is empty if HA has never been used.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
-        read_json(node, "/etc/pve/ha/manager_status").map(Self)
+        read_json(node, MANAGER_STATUS).map(Self)
+    }
+
+    /// Returns the node whose HA manager wrote the status.
+    pub fn master(&self) -> Option<&str> {
+        self.0["master_node"].as_str()
+    }
+
+    /// Returns the content of the file without a former member. Returns `None` if the file does not mention that node, or
+    /// if the manager still has to fence it or to recover a resource from it.
+    pub fn without_node(&self, name: &str) -> Option<String> {
+        if self.is_fencing(name) || !self.placed_on(name).is_empty() {
+            return None;
+        }
+        let mut status = self.0.as_object()?.clone();
+        status.retain(|key, value| key != "master_node" || *value != name);
+        for key in ["node_status", "node_request"] {
+            if let Some(Value::Object(nodes)) = status.get_mut(key) {
+                nodes.retain(|other, _| other != name);
+            }
+        }
+        let services = status.get_mut("service_status").and_then(Value::as_object_mut);
+        for service in services.into_iter().flat_map(|all| all.values_mut()).filter_map(Value::as_object_mut)
+        {
+            service.retain(|key, value| key != "maintenance_node" || *value != name);
+            if let Some(Value::Array(nodes)) = service.get_mut("failed_nodes") {
+                nodes.retain(|other| *other != name);
+            }
+        }
+        let status = Value::Object(status);
+        (status != self.0).then(|| status.to_string())
     }
 
     /// Whether the HA manager on the given node is the master.

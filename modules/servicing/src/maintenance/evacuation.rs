@@ -130,7 +130,11 @@ fn migrate_with_fallback(
 }
 
 /// Waits until HA has moved its guests off the node. Fails if no migration makes progress for `stall_timeout`.
-fn wait_for_ha_guests(run: &Run<'_>, own_name: &str, stall_timeout: Duration) -> anyhow::Result<()> {
+pub(super) fn wait_for_ha_guests(
+    run: &Run<'_>,
+    own_name: &str,
+    stall_timeout: Duration,
+) -> anyhow::Result<()> {
     let (node, description) = (run.node, format!("HA to move its guests off {own_name}"));
     let (mut failures, mut last_progress, mut stall_deadline) =
         (BTreeMap::new(), Vec::new(), Deadline::after(node, stall_timeout));

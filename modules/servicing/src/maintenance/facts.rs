@@ -11,7 +11,7 @@ use tools::guests::Kind;
 use tools::ha_manager::Status;
 use tools::tasks::Task;
 
-/// A guest that is running on the node.
+/// A guest of the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guest {
     /// Guest ID.
@@ -24,6 +24,8 @@ pub struct Guest {
     pub machine_type: Option<String>,
     /// Whether the VM is paused.
     pub is_paused: bool,
+    /// Whether the guest is not running. Such a guest moves only if its node is retired.
+    pub is_stopped: bool,
 }
 
 impl Guest {

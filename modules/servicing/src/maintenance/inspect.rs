@@ -56,7 +56,14 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         } else {
             None
         };
-        local_guests.push(Guest { vmid, kind, config, machine_type, is_paused: paused.contains(&vmid) });
+        local_guests.push(Guest {
+            vmid,
+            kind,
+            config,
+            machine_type,
+            is_paused: paused.contains(&vmid),
+            is_stopped: false,
+        });
     }
     let mut capacities = eligibility::capacities(nodes);
     let (mut pending_network, mut local_backup_jobs, mut zfs_problems) = (Vec::new(), Vec::new(), Vec::new());

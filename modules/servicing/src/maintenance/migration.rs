@@ -54,7 +54,7 @@ pub(super) fn migrate(
 }
 
 /// Runs the migration, and retries it while a backup or a replication job has the guest locked.
-fn migrate_with_retry(
+pub(super) fn migrate_with_retry(
     node: &Node,
     request: &Request,
     guest: &StoppedGuest,

@@ -24,6 +24,7 @@ pub mod reboots;
 mod record;
 mod refusals;
 mod reinstatement;
+pub mod retirement;
 mod return_plan;
 #[cfg(test)]
 mod tests;

@@ -168,6 +168,9 @@ impl<'a> Candidate<'a> {
                 && self.snapshot_blocks_migration(inactive)
         });
         reasons.extend(snapshot.map(|inactive| {
+            if self.guest.is_stopped {
+                return format!("it has snapshots on local storage {}, which cannot be copied: remove them", inactive.storage);
+            }
             format!(
                 "it has snapshots of disks on local storage {}, which Proxmox VE cannot migrate with a running {}: \
                  remove the snapshots or shut the guest down",
@@ -182,6 +185,7 @@ impl<'a> Candidate<'a> {
     /// other nodes.
     fn is_node_bound(&self, device: &str) -> bool {
         match self.facts.capabilities.mappings.for_device(device) {
+            Some(_) if self.guest.is_stopped => false,
             Some(mapped) => !(device.starts_with("hostpci") && mapped.supports_live_migration()),
             None => !self.facts.capabilities.has_device(device, &self.facts.own_name),
         }
@@ -213,6 +217,13 @@ impl<'a> Candidate<'a> {
 
     /// Returns whether a local disk that is part of a snapshot cannot be migrated.
     fn snapshot_blocks_migration(&self, disk: &Volume) -> bool {
+        let storages = &self.facts.capabilities.storages;
+        if self.guest.is_stopped
+            && self.is_vm()
+            && (storages.migrates_snapshots(&disk.storage) || disk.name.ends_with(".qcow2"))
+        {
+            return false;
+        }
         match self.is_vm() {
             // The saved VM state and the cloud-init drive are transferred separately from the VM.
             true => {

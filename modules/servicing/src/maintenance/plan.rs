@@ -109,7 +109,7 @@ fn excluded_targets(
 impl Plan {
     /// Adds a guest that can be migrated to the plan. Returns a finding if HA would move it to a node with too little
     /// memory.
-    fn add_move(
+    pub(super) fn add_move(
         &mut self,
         candidate: &Candidate<'_>,
         nodes: &[&str],

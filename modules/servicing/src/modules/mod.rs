@@ -3,6 +3,7 @@
 use ansible_module::AnyModule;
 
 pub mod pve_maintenance;
+pub mod pve_retire;
 pub mod pve_shutdown;
 pub mod pve_start;
 pub mod pve_update;
@@ -16,6 +17,7 @@ pub mod pve_upgrade_plan_info;
 /// The modules that this crate contributes to the `pve` binary, which runs on nodes.
 pub static ON_NODES: &[&dyn AnyModule<host::Node>] = &[
     &pve_maintenance::MODULE,
+    &pve_retire::MODULE,
     &pve_update::MODULE,
     &pve_update_info::MODULE,
     &pve_update_plan_info::MODULE,

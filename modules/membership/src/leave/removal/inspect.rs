@@ -7,7 +7,7 @@ use observe::membership_state::MembershipState;
 use tools::{cfgtool, lrm, quorumtool};
 
 use super::roles::{self, Roles};
-use super::{Leftovers, Request, TOOL_TIMEOUT, leftovers};
+use super::{Leftovers, Request, TOOL_TIMEOUT, ha_state, leftovers};
 use crate::conf_guard;
 use crate::leave::presence::KnownAddresses;
 
@@ -43,6 +43,8 @@ pub struct Facts {
     /// Whether the status of the local resource manager has a timestamp, in which case `is_ha_armed` expires without
     /// intervention.
     pub ha_status_expires: bool,
+    /// Whether the HA manager's status mentions the node, unless it rejoins.
+    pub is_in_ha_state: bool,
     /// The Ceph daemons on the node. Filled in by the caller.
     pub ceph_daemons: Vec<String>,
     /// Whether the current run logged in with one of the keys that will be revoked. Filled in by the caller.
@@ -107,6 +109,7 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         is_pending: conf_entry.is_some() && !is_online && !has_been_online(name),
         guests: observe::guests(node, name)?,
         replication_jobs: observe::replicas::job_ids_to(node, name)?,
+        is_in_ha_state: ha_state::mentions(node, request)?,
         leftovers: leftovers::find(node, request, &addresses)?,
         addresses,
         ..Facts::default()
@@ -123,6 +126,8 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
         facts.other_pending_nodes = others.filter(|other| !has_been_online(other)).cloned().collect();
         let manager = lrm::ManagerStatus::read(node)?;
         facts.ha_resources = manager.placed_on(name);
+        // These resources must leave before the removal, and the status then still has the node.
+        facts.is_in_ha_state |= !request.rejoins && !facts.ha_resources.is_empty();
         facts.is_ha_frozen = !is_online && !manager.frozen_on(name).is_empty();
         facts.is_ha_recovering = manager.will_recover(node, name);
         facts.ha_status_expires = lrm::has_heartbeat(node, name)?;

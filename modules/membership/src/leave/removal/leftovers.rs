@@ -1,27 +1,29 @@
 //! Finds and removes what a node leaves behind on a member and in /etc/pve: its directory, its root key, its host keys,
-//! and its name in HA rules and groups. Only exact matches are removed, and the rest of each file is preserved.
+//! and its name in the cluster's settings. Only exact matches are removed, and the rest of each file is preserved.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::etc_pve::{self, Kind, Subject, Syntax};
-use formats::section_file::{Dialect, SectionFile};
-use formats::{known_hosts, list, replication, text};
-use host::paths::{MAINTENANCE, NONCES};
+use formats::{encoding, known_hosts, replication, text};
+use host::paths::{MAINTENANCE, NONCES, REPLACEMENTS};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 
-use super::{NodeKeys, Request, keys};
+use super::{NodeKeys, Request, keys, references};
 use crate::credential::authorized_keys;
 use crate::revoked_keys;
+
+/// What can refer to a node.
+const SUBJECTS: [Subject; 4] = [Subject::Node, Subject::BoundNode, Subject::Address, Subject::Host];
 
 /// The files and entries that a node has left behind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
     /// The path of the node's directory in /etc/pve, and the names of its entries.
     pub directory: Option<(String, Vec<String>)>,
-    /// The paths of this collection's records of the node: its nonce, and the record of its maintenance.
+    /// The paths of this collection's records of the node: its nonce, its maintenance, and the jobs that replace its replicas.
     pub records: Vec<String>,
     /// Edits to the files that refer to the node.
     pub edits: Vec<Edit>,
@@ -77,8 +79,9 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         leftovers.directory = Some((directory, entries));
     }
     // A node that rejoins keeps its maintenance, and its place in the configuration of the cluster.
-    let maintenance = (!request.rejoins).then(|| format!("{MAINTENANCE}/{name}.json"));
-    let records = [format!("{NONCES}/{name}")].into_iter().chain(maintenance);
+    let directories = [MAINTENANCE, REPLACEMENTS].into_iter().filter(|_| !request.rejoins);
+    let records = directories.map(|directory| format!("{directory}/{name}.json"));
+    let records = [format!("{NONCES}/{name}")].into_iter().chain(records);
     leftovers.records = records.filter(|path| node.exists(path)).collect();
     let hosts: Vec<String> =
         std::iter::once(name).chain(addresses.iter().map(String::as_str)).map(str::to_owned).collect();
@@ -94,19 +97,18 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     }
     let files = observe::etc_pve::files(node)?;
     for path in &files {
-        if etc_pve::kind(path) != Some(Kind::Placement) {
-            leftovers.warnings.extend(reference_warning(node, path, name, addresses)?);
+        if !etc_pve::can_mention(path, &SUBJECTS) {
             continue;
         }
-        let (mut sections, file) = (Vec::new(), path.rsplit('/').next().unwrap_or(path));
-        leftovers.plan_edit(node, path, |content| {
-            let after;
-            (after, sections) = without_node(path, content, name);
-            (after != content).then_some(after)
-        })?;
-        leftovers.warnings.extend(sections.iter().map(|section| {
-            format!("{file}: {section:?} lists no node other than {name:?} and is left unchanged: edit or remove it")
-        }));
+        let before = node.pmxcfs().read_bytes(path)?.unwrap_or_default();
+        let (after, warnings) = references::without_node(node, path, &before, request)?;
+        leftovers.warnings.extend(warnings);
+        if etc_pve::kind(path) != Some(Kind::Placement) {
+            leftovers.warnings.extend(reference_warning(node, path, &after, request, addresses)?);
+        }
+        if after != before {
+            leftovers.edits.push(Edit { path: path.clone(), before, after });
+        }
     }
     leftovers.warnings.extend(etc_pve::list_unknown(&files).map(|list| {
         format!("this collection does not know {list}: check these files for references to a removed node")
@@ -118,25 +120,26 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
 fn reference_warning(
     node: &Node,
     path: &str,
-    name: &str,
+    content: &[u8],
+    request: &Request,
     addresses: &[String],
 ) -> anyhow::Result<Option<String>> {
+    let name = request.name.as_str();
     // The applied SDN configuration is a copy of files that are reported themselves.
     if etc_pve::syntax(path) == Syntax::AppliedSdn {
         return Ok(None);
     }
-    let subjects = [Subject::Node, Subject::BoundNode, Subject::Address, Subject::Host];
     let is_node = |value: &str| {
         let is_own = |found: IpAddr| addresses.iter().any(|address| address.parse() == Ok(found));
         // A network may be written with the address of any host in it.
         value == name || !value.contains('/') && text::addresses(value).iter().any(|it| is_own(it.addr()))
     };
-    let mentions = observe::etc_pve::mentions(node, path, &subjects)?.into_iter();
+    let mentions = etc_pve::mentions(path, &encoding::decode(content), &SUBJECTS).into_iter();
     let mut entries = Vec::from_iter(mentions.filter(|it| is_node(&it.value)).map(|it| it.entry));
     entries.dedup();
     // Proxmox VE itself corrects the source of a job whose guest has moved (PVE/ReplicationState.pm, `job_status`).
     if path == replication::JOBS {
-        let ids = observe::replicas::job_ids_to(node, name)?;
+        let ids = if request.retires { Vec::new() } else { observe::replicas::job_ids_to(node, name)? };
         entries.retain(|entry| ids.iter().any(|id| entry.ends_with(&format!(" {id}"))));
     }
     let apply = if path.starts_with("/etc/pve/sdn/") { ", and apply SDN" } else { "" };
@@ -206,46 +209,4 @@ fn apply_edit(node: &Node, edit: &Edit) -> anyhow::Result<()> {
         node.files().metadata(&edit.path).with_context(|| format!("cannot access {:?}", edit.path))?.mode;
     let mode = if mode & 0o004 == 0 { FileMode::Private } else { FileMode::Public };
     node.write(&edit.path, &edit.after, mode).map(drop)
-}
-
-/// Removes a node from the node lists (`nodes pve1:2,pve2`) of a section file. Also returns the headings of the
-/// sections that list no other node. These are left unchanged, because only the administrator can decide what an empty
-/// list should mean.
-fn without_node(path: &str, content: &[u8], name: &str) -> (Vec<u8>, Vec<String>) {
-    let (mut file, mut sole_node_sections) =
-        (SectionFile::from_bytes(Dialect::of(path), content), Vec::new());
-    let keep_other = |entry: &str| (entry.split(':').next() != Some(name)).then(|| entry.to_owned());
-    for section in file.sections_mut() {
-        let heading = format!("{}: {}", section.kind, section.id);
-        for key in etc_pve::keys(path, Subject::Node) {
-            section.edit(key, |nodes| {
-                let others = list::edit(nodes, keep_other);
-                if others.is_empty() && !nodes.is_empty() {
-                    sole_node_sections.push(heading.clone());
-                    return Some(nodes.to_owned());
-                }
-                Some(others)
-            });
-        }
-    }
-    (file.to_bytes(), sole_node_sections)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const RULES: &str = "node-affinity: near\n\tresources vm:100\n\tnodes\tpve1:2;pve4:1\n\tstrict 0\n\nnode-affinity: only\n\t\
-                         resources vm:101\n\tnodes pve4\n\nresource-affinity: together\n\tresources vm:100,vm:101\n\tcomment \
-                         nodes pve4\n";
-
-    #[test]
-    fn a_node_is_removed_only_from_lists_that_contain_other_nodes() {
-        let without = |name| without_node("/etc/pve/ha/rules.cfg", RULES.as_bytes(), name);
-        assert_eq!(
-            without("pve4"),
-            (RULES.replace(";pve4:1", "").into(), vec!["node-affinity: only".to_owned()])
-        );
-        assert_eq!(without("pve"), (RULES.into(), Vec::new()));
-    }
 }

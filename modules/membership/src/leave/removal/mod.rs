@@ -4,9 +4,11 @@
 //!
 //! Every phase is safe to repeat, so an interrupted removal is resumed. It is never rolled back.
 
+mod ha_state;
 mod inspect;
 mod keys;
 mod leftovers;
+mod references;
 mod refusals;
 mod roles;
 
@@ -67,6 +69,15 @@ pub struct Request {
     /// Whether the node rejoins immediately, in which case `root_keys` stay authorised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rejoins: bool,
+    /// Whether the node is also taken out of the storages, the backup jobs and the replication jobs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retires: bool,
+    /// In a preview, the guests that will have left the node before its removal.
+    #[serde(skip)]
+    pub moving_guests: Vec<u32>,
+    /// In a preview, the nodes that will have been removed before this one.
+    #[serde(skip)]
+    pub removed_before: Vec<String>,
 }
 
 impl Request {
@@ -124,11 +135,6 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         };
         Ok((path.clone(), path.unwrap_or_else(|| "no files to copy".to_owned())))
     })?;
-    if facts.roles.is_in_maintenance {
-        run.step("end its maintenance mode", |run| {
-            roles::end_maintenance(run.node, &request.name).map(|()| ((), "requested".to_owned()))
-        })?;
-    }
     if facts.conf_entry.is_some() {
         run.step(&format!("remove {} from the cluster", request.name), |run| delete_node(run, request))?;
     }
@@ -138,6 +144,20 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         Ok(((), removed_paths.join(", ")))
     })?;
     drop(lock);
+    if ha_state::mentions(run.node, request)? {
+        run.step("remove it from the state of HA", |run| {
+            // The node is gone by now, and a repair must not stop because the HA manager is slow to hand over.
+            let Err(error) = ha_state::forget(run.node, &request.name, run.deadline) else {
+                return Ok(((), "removed".to_owned()));
+            };
+            run.warn(format!(
+                "HA still remembers {name}, and could move guests to a new node of that name ({error:#}): run \
+                 sddc.pve.remove -e pve_remove={name}",
+                name = request.name
+            ));
+            Ok(((), "not removed".to_owned()))
+        })?;
+    }
     let facts_after = inspect(run.node, request)?;
     ensure!(
         facts_after.conf_entry.is_none() && facts_after.leftovers.is_clean(),

@@ -58,6 +58,9 @@ pub struct Request {
     /// The storages to remove from this node, because the other nodes continue to use them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub storages: Vec<String>,
+    /// Whether the replication jobs are removed from this node, because they belong to the cluster that it leaves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drops_replication: bool,
 }
 
 /// Another node of the cluster.
@@ -234,6 +237,9 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     let guests = Vec::from_iter(configs.filter_map(|path| etc_pve::owner(path, Subject::Guest)));
     high_availability::retain_resources(node, &guests)?;
     shared_storages::remove(node, &request.storages)?;
+    if request.drops_replication {
+        node.remove(formats::replication::JOBS)?;
+    }
     if request.leaves_ceph {
         ceph_access::remove(node)?;
     }
@@ -241,7 +247,7 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
         node.remove(path)?;
     }
     // A join token from the old cluster would grant access to a new cluster with the same name.
-    for path in [paths::TOKENS, paths::MAINTENANCE, NONCES] {
+    for path in [paths::TOKENS, paths::MAINTENANCE, paths::REPLACEMENTS, NONCES] {
         remove_tree(node, path)?;
     }
     node.remove(revoked_keys::RECORD_PATH)?;

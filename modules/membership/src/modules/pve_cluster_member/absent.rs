@@ -11,7 +11,10 @@ use formats::inventory::is_node_name;
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use module_support::session::Session;
+use module_support::shared_spec::SIDE_EFFECTS;
+use observe::replicas;
 use operation::{Journal, Operation};
+use tools::lrm::MANAGER_STATUS;
 use tools::{ceph, root_access, ssh_keys};
 
 use super::spec::{Args, NodeArgs, Output, Removal};
@@ -34,6 +37,8 @@ enum Step {
 /// Removes the requested nodes from corosync.conf, and their leftovers from this member. If any node is refused, none
 /// is removed.
 pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
+    let args =
+        &Args { foreseen: if check_mode { args.foreseen.clone() } else { Vec::new() }, ..args.clone() };
     let Some(first) = args.nodes.first() else { return Ok(Outcome::unchanged("no node was specified")) };
     // The name becomes part of a path that is deleted.
     if let Some(requested) = args.nodes.iter().find(|requested| !is_node_name(&requested.name)) {
@@ -64,11 +69,13 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult
     let deadline = Deadline::after(node, session.deadline().remaining(node).saturating_sub(reserve));
     let moving_guests = if check_mode { args.moving_guests.as_slice() } else { &[] };
     let inspection = session.inspect("check whether the nodes can be removed", |node| {
+        wait_for_deleted_jobs(node, args, deadline)?;
         inspect_and_wait(node, args, &own_name, moving_guests, deadline)
     })?;
+    let has_replicas = inspection.has_replicas;
     let Inspection { steps, findings: mut refusals, warnings, diffs, mut removed, clean, key_files, .. } =
         inspection;
-    refusals.retain(|refusal| !(check_mode && args.foreseen.contains(&refusal.id)));
+    refusals.retain(|refusal| !args.foreseen.contains(&refusal.id));
     if !refusals.is_empty() {
         let texts: Vec<String> = refusals.iter().map(Finding::to_string).collect();
         let refusals = Some(refusals.into_iter().map(|finding| finding.id).collect());
@@ -107,7 +114,7 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult
         outcome = outcome.diff(super::conf_diff(before, after));
     }
     outcome = diffs.into_iter().fold(outcome, Outcome::diff);
-    let removal = Some(Removal { removed, clean, copies: backup_paths, key_files });
+    let removal = Some(Removal { removed, clean, copies: backup_paths, key_files, has_replicas });
     Ok(outcome.returning(Output { removal, config_version: Some(version), ..Output::default() }))
 }
 
@@ -125,6 +132,27 @@ struct Inspection {
     key_files: BTreeSet<String>,
     /// Nodes whose findings are expected to clear without intervention.
     awaited_nodes: Vec<String>,
+    /// Whether any guest is replicated to one of the nodes.
+    has_replicas: bool,
+}
+
+/// Waits for the jobs to the nodes that are already marked for removal. A job that remains is refused afterwards.
+fn wait_for_deleted_jobs(node: &Node, args: &Args, deadline: Deadline) -> anyhow::Result<()> {
+    if args.only_pending || args.ignore.iter().chain(&args.foreseen).any(|id| id == "replication") {
+        return Ok(());
+    }
+    let result = deadline.wait(node, "the removal of replication jobs", POLL_INTERVAL, || {
+        let marked = replicas::being_removed(node)?;
+        for requested in args.nodes.iter().filter(|_| !marked.is_empty()) {
+            if let Some(id) =
+                replicas::job_ids_to(node, &requested.name)?.into_iter().find(|id| marked.contains(id))
+            {
+                return Ok(Progress::Pending(id));
+            }
+        }
+        Ok(Progress::Done(()))
+    });
+    result.or_else(|error| if error.is::<Expired>() { Ok(()) } else { Err(error) })
 }
 
 /// Inspects all nodes, and waits for transient findings to clear. A node that was just powered off still counts as a
@@ -181,8 +209,13 @@ fn inspect_all(
     let (mut inspection, mut nodes_with_osds, mut has_permanent_finding) =
         (Inspection::default(), Vec::new(), false);
     for requested in &args.nodes {
-        let request = removal_request(args, own_name, requested);
+        let request = removal::Request {
+            moving_guests: moving_guests.to_vec(),
+            removed_before: inspection.removed.clone(),
+            ..removal_request(args, own_name, requested)
+        };
         let mut facts = removal::inspect(node, &request)?;
+        inspection.has_replicas |= !facts.replication_jobs.is_empty();
         facts.forget_guests(moving_guests);
         let has_removed_itself = args.only_pending
             && facts.conf_entry.is_none()
@@ -202,7 +235,7 @@ fn inspect_all(
         if facts.conf_entry.is_some() {
             inspection.removed.push(requested.name.clone());
             facts.ceph_daemons = ceph_daemons.get(requested.name.as_str()).cloned().unwrap_or_default();
-        } else if facts.leftovers.is_clean() {
+        } else if facts.leftovers.is_clean() && !facts.is_in_ha_state {
             inspection.clean.push(requested.name.clone());
             continue;
         }
@@ -212,13 +245,16 @@ fn inspect_all(
         facts.revokes_login_key = has_logged_in_with(node, &facts.leftovers.keys.to_revoke);
         inspection.key_files.extend(facts.leftovers.keys.file_edits.iter().map(|edit| edit.path.clone()));
         inspection.key_files.extend(facts.leftovers.keys.files_with_shared_keys.iter().cloned());
-        let findings = removal::refusals(&facts, &request);
+        let mut findings = removal::refusals(&facts, &request);
+        // The caller replaces the jobs once HA has recovered the node's guests, so they must not end the wait for that.
+        findings.retain(|finding| finding.id != "replication" || !args.foreseen.contains(&finding.id));
         match removal::are_transient(&facts, &findings, waited) {
             true => inspection.awaited_nodes.push(requested.name.clone()),
             false => has_permanent_finding |= !findings.is_empty(),
         }
         inspection.findings.extend(findings);
         inspection.diffs.extend(leftover_diffs(&facts.leftovers));
+        inspection.diffs.extend(facts.is_in_ha_state.then(|| ha_state_diff(&requested.name)));
         inspection.steps.push(Step::Remove(request));
     }
     // An unfinished admission is always withdrawn, because the cluster may have no quorum until then.
@@ -304,6 +340,8 @@ fn removal_request(args: &Args, own_name: &str, requested: &NodeArgs) -> removal
         root_keys: requested.root_keys.clone(),
         member_keys: args.member_keys.clone(),
         rejoins: requested.rejoins,
+        retires: requested.retires,
+        ..removal::Request::default()
     }
 }
 
@@ -330,6 +368,14 @@ fn conf_without(before: &str, removed: &[String]) -> String {
         }
     }
     conf.render()
+}
+
+/// The file itself changes every ten seconds, so its content is not shown.
+fn ha_state_diff(name: &str) -> Diff {
+    let text = format!(
+        "{MANAGER_STATUS}: loses every mention of {name}, for which pve-ha-crm is restarted on the master\n"
+    );
+    Diff::text(SIDE_EFFECTS, "", text)
 }
 
 fn leftover_diffs(leftovers: &Leftovers) -> Vec<Diff> {

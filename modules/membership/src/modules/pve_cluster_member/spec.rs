@@ -31,7 +31,7 @@ pub struct Args {
     ///
     /// V(absent) removes nodes from the cluster once they are powered off or separated. It also removes their
     /// leftovers: their directories in C(/etc/pve/nodes) (a copy is kept), their root keys, the host keys for their
-    /// names and addresses, and their names in HA rules and groups.
+    /// names and addresses, and their names in HA rules and groups, and in the status of the HA manager.
     ///
     /// If a node is no longer in corosync.conf, V(absent) removes its leftovers from this member and from C(/etc/pve).
     #[option(default = "present")]
@@ -131,6 +131,10 @@ pub struct NodeArgs {
     /// O(state=absent).
     #[option(internal, default = false)]
     pub rejoins: bool,
+    /// Whether the node is also taken out of the storages, the backup jobs and the replication jobs. Used with
+    /// O(state=absent).
+    #[option(internal, default = false)]
+    pub retires: bool,
 }
 
 impl NodeArgs {
@@ -197,6 +201,9 @@ pub struct Removal {
     pub copies: Vec<String>,
     /// Files on this member that authorised a key of one of the nodes when the task started.
     pub key_files: BTreeSet<String>,
+    /// Whether any guest was replicated to one of the nodes when the task started.
+    #[result(internal)]
+    pub has_replicas: bool,
 }
 
 /// The module's specification, from which its documentation is generated.
@@ -234,6 +241,8 @@ pub static SPEC: Spec = Spec {
         "A node's SSH keys are revoked in every file that sshd reads for root, regardless of the options or comment \
          on the line. Their fingerprints are recorded in C(/etc/pve/priv/sddc-pve/revoked-keys), so that the other \
          members can identify them later.",
+        "Only the holder of the HA manager's lock may change its status. If the status mentions a removed node, the \
+         module restarts C(pve-ha-crm) on the master to take over that lock for a moment. Guests are not affected.",
         "An HA rule or group that lists no other node is left unchanged, with a warning. So are references to the \
          node in other files, such as C(storage.cfg) and C(jobs.cfg).",
         "A node that was admitted in a batch is only removed if every other node that was admitted but never came \

@@ -39,6 +39,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
             Output { node: name, members: Some(plan::online_members(&session.facts)), ..Output::default() };
         return Ok(session.outcome(true, text).returning(output));
     }
+    session.facts.guests.retain(|guest| !(check_mode && args.moving_guests.contains(&guest.vmid)));
     let context = format!("node {name:?} cannot be reset");
     let others_stay = args.scope == spec::Scope::Leaving;
     let dependents = match session.facts.pmxcfs.mounted {
@@ -75,6 +76,12 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
     let storage_edit = reset::shared_storages::plan_edit(node, &request.storages);
     if let Some((before, after)) = storage_edit.map_err(|error| session.failure(error))? {
         diffs.push(Diff::text(&format!("storage.cfg of {name}"), before, after));
+    }
+    if request.drops_replication && node.exists(formats::replication::JOBS) {
+        let jobs = session
+            .inspect("read the replication jobs", |node| node.read_bytes(formats::replication::JOBS))?;
+        let jobs = formats::encoding::decode(&jobs.unwrap_or_default());
+        diffs.push(Diff::text(&format!("replication.cfg of {name}"), jobs, ""));
     }
     diffs.push(Diff::text(SIDE_EFFECTS, "", SEPARATION_EFFECTS));
     if check_mode {

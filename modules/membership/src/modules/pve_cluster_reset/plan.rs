@@ -74,6 +74,7 @@ pub(super) fn plan(facts: &NodeFacts, dependents: &Dependents, args: &Args) -> R
             .collect(),
         leaves_ceph: dependents.ceph_access.is_some(),
         storages: if keeps_storages(args) { Vec::new() } else { dependents.shared_storages.clone() },
+        drops_replication: args.scope == Scope::Leaving && facts.cluster.is_some(),
     }))
 }
 

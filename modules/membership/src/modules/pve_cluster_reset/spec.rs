@@ -31,6 +31,9 @@ pub struct Args {
     /// configuration is deleted, and remains only in the backup copy.
     #[option(default = [], max_items = limits::GUESTS)]
     pub guests: Vec<u32>,
+    /// IDs of the guests that the caller moves to other nodes first. Used only in check mode.
+    #[option(internal, default = [], max_items = limits::GUESTS)]
+    pub moving_guests: Vec<u32>,
     /// Checks to ignore.
     ///
     /// V(ceph-services): this node has Ceph daemons, which the cluster could no longer manage.

@@ -27,6 +27,13 @@ pub fn run(args: Args) -> ModuleResult<Output> {
             names.join(",")
         ));
     }
+    if !plan.blocking_device.is_empty() {
+        outcome = outcome.warn(format!(
+            "the remaining nodes need the quorum device, but it is not added without {}. Once every member is online, run \
+             sddc.pve.qdevice, without --limit",
+            plan.blocking_device.join(", ")
+        ));
+    }
     Ok(outcome.returning(Output { plan }))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, ensure};
-use formats::facts::{ClusterConfig, ClusterNode, ClusterState};
+use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
 use module_support::comma_list;
 use result_docs::Documented;
@@ -16,6 +16,7 @@ use crate::qdevice;
 
 const CEPH_CHECK: &str = "ceph-services";
 const STORAGES_CHECK: &str = "shared-storages";
+const BACKUP_CHECK: &str = "backup-job";
 const HA_CHECK: &str = "ha-active";
 /// The removal checks that no longer apply once the node has separated itself.
 const CLEARED_BY_SEPARATION: [&str; 3] = ["node-online", "node-answers", HA_CHECK];
@@ -58,6 +59,15 @@ pub struct Plan {
     /// Otherwise C(null).
     #[result(kind = Str)]
     device: Option<DeviceOutcome>,
+    /// Whether the cluster has no quorum device, and gets one after the removal.
+    adds_device: bool,
+    /// Whether the cluster has a quorum device afterwards.
+    has_device: bool,
+    /// The remaining nodes whose absence from this run prevents adding the quorum device.
+    #[serde(skip)]
+    pub(super) blocking_device: Vec<String>,
+    /// IDs of the guests that are migrated to the remaining nodes first.
+    moving: Vec<u32>,
     /// Whether HA is disarmed first.
     disarm: bool,
     /// Maximum time for which HA is disarmed, in seconds.
@@ -119,7 +129,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let lost = if is_ignored(CEPH_CHECK) { Vec::new() } else { unreachable };
 
     let mut removal_ignores: Vec<String> =
-        ignored.iter().filter(|id| *id != STORAGES_CHECK).cloned().collect();
+        ignored.iter().filter(|id| ![STORAGES_CHECK, BACKUP_CHECK].contains(&id.as_str())).cloned().collect();
     if lost.len() == leaving_names.len() {
         removal_ignores.push(CEPH_CHECK.to_owned());
     }
@@ -130,11 +140,10 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     ];
     // The remaining members keep quorum, so only a leaving node could fence itself.
     let leaving = args.nodes.iter().filter(|node| leaving_names.contains(&node.name));
-    let is_armed = leaving.filter_map(DesiredNode::facts).any(|facts| facts.ha.active);
+    let is_armed = leaving.filter_map(DesiredNode::facts).any(can_fence_itself);
     let device = plan_qdevice(args, cluster, &leaving_names)?;
-    let is_armed = is_armed
-        || device.is_some()
-            && args.nodes.iter().filter_map(DesiredNode::facts).any(|node_facts| node_facts.ha.active);
+    let is_armed_anywhere = args.nodes.iter().filter_map(DesiredNode::facts).any(can_fence_itself);
+    let is_armed = is_armed || device.is_some() && is_armed_anywhere;
     ensure!(
         device.is_none() || !is_armed || args.disarm,
         "high availability is active, and the quorum device must be removed while nodes leave: run again with -e \
@@ -143,6 +152,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let mut cleared_by_separation =
         if all_can_separate { CLEARED_BY_SEPARATION.to_vec() } else { Vec::new() };
     cleared_by_separation.extend(device.map(|_| "qdevice"));
+    cleared_by_separation.extend((!args.returns).then_some("replication"));
     // A node that has separated itself cannot be part of a second cluster.
     let is_separated =
         |name: &String| departures.iter().any(|entry| entry.name == *name && entry.host.is_some());
@@ -154,7 +164,19 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let is_participating = |name: &&String| members.iter().any(|(node, _)| node.name == **name);
     let remaining = other_nodes.filter(|node| staying.contains(&node.name)).filter_map(DesiredNode::facts);
     let leaving = args.nodes.iter().filter(|node| leaving_names.contains(&node.name));
+    let is_in_play = |name: &&String| {
+        members.iter().any(|(node, _)| node.name == **name && !args.excluded.contains(&inventory_host(node)))
+    };
+    let lacks_device = device.is_none() && lacks_qdevice(args, cluster, &leaving_names);
+    let blocking_device: Vec<String> =
+        staying.iter().filter(|name| lacks_device && !is_in_play(name)).cloned().collect();
+    let adds_device = lacks_device && blocking_device.is_empty();
     Ok(Plan {
+        adds_device,
+        has_device: adds_device
+            || device.map_or(cluster.qdevice_host.is_some(), |it| it == DeviceOutcome::Restored),
+        blocking_device,
+        moving: moving_guests(args, cluster, &leaving_names),
         addresses: leaving.map(|node| (node.name.clone(), addresses(node))).collect(),
         member_keys: remaining.flat_map(|facts| facts.root_keys.clone()).collect(),
         unreachable_members: staying.iter().filter(|name| !is_participating(name)).cloned().collect(),
@@ -172,10 +194,40 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
             .filter(|(_, applies)| *applies)
             .map(|(id, _)| id)
             .collect(),
-        disarm: args.disarm && is_armed,
+        // Until the device votes, the failure of one node could make HA reset the others.
+        disarm: args.disarm && (is_armed || adds_device && is_armed_anywhere),
         // Each node is separated, then removed.
-        disarm_seconds: disarm_duration(2 * args.timeout * leaving_names.len() as u64),
+        disarm_seconds: disarm_duration(
+            2 * args.timeout * (leaving_names.len() as u64 + u64::from(adds_device)),
+        ),
     })
+}
+
+/// A node that has left in maintenance mode keeps its watchdog for ten minutes, but has no quorum to lose.
+fn can_fence_itself(facts: &NodeFacts) -> bool {
+    facts.ha.active && facts.state != ClusterState::Standalone
+}
+
+/// Returns the guests that the working members among the leaving nodes hand over to the other nodes.
+fn moving_guests(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) -> Vec<u32> {
+    let is_emptied = |node: &&DesiredNode| {
+        leaving_names.contains(&node.name) && is_working_member(&node.name, args, cluster)
+    };
+    let emptied = args.nodes.iter().filter(|_| args.migrate && !args.returns).filter(is_emptied);
+    let guests = emptied.filter_map(DesiredNode::facts).flat_map(|facts| &facts.guests);
+    guests.map(|guest| guest.vmid).filter(|vmid| !args.guests.contains(vmid)).collect()
+}
+
+/// Whether the remaining nodes should get a quorum device. That is also the case if an interrupted run has already removed
+/// the nodes, but not if all names are unknown, and may be misspelt.
+fn lacks_qdevice(args: &Args, cluster: &ClusterConfig, leaving_names: &[String]) -> bool {
+    let staying = cluster.nodes.iter().filter(|node| !leaving_names.contains(&node.name));
+    let staying: Vec<_> = staying.map(ClusterNode::to_conf_node).collect();
+    args.has_qnetd
+        && !args.returns
+        && !cluster.qdevice
+        && leaving_names.iter().any(|name| !args.unknown.contains(name))
+        && qdevice::is_useful(&staying)
 }
 
 /// Decides what happens to a quorum device, which must be removed before nodes leave. If the other nodes need its vote,
@@ -246,6 +298,9 @@ fn departure(name: &str, args: &Args) -> Departure {
     {
         node["root_keys"] = json!(facts.root_keys);
         node["rejoins"] = json!(args.returns);
+    }
+    if !args.returns {
+        node["retires"] = json!(true);
     }
     Departure {
         name: name.to_owned(),

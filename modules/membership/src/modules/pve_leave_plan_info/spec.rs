@@ -29,6 +29,18 @@ pub struct Args {
     /// Whether the nodes rejoin immediately, in which case they may keep shared storages.
     #[option(default = false)]
     pub returns: bool,
+    /// Whether the guests of the leaving nodes are migrated to the other nodes.
+    #[option(default = false)]
+    pub migrate: bool,
+    /// IDs of the guests that stay on the leaving nodes.
+    #[option(default = [], max_items = limits::GUESTS)]
+    pub guests: Vec<u32>,
+    /// Whether the inventory has a QNetd host that the cluster may use.
+    #[option(default = false)]
+    pub has_qnetd: bool,
+    /// The hosts that the play does not target.
+    #[option(default = [], max_items = limits::HOSTS)]
+    pub excluded: Vec<String>,
     /// IDs of the separation and removal checks to ignore.
     #[option(default = [])]
     pub ignore: Vec<String>,

@@ -26,28 +26,31 @@ fn call(nodes: &Value, mut args: Value) -> Map<String, Value> {
 #[test]
 fn a_reachable_node_separates_itself_and_a_remaining_member_removes_it() {
     let plan = call(&nodes(), json!({"leave": ["pve1", "pve1"]}));
-    let node = json!({"name": "pve1", "address": "10.88.0.11", "links": null});
+    let node = json!({"name": "pve1", "address": "10.88.0.11", "links": null, "retires": true});
     assert_eq!(plan["turns"], json!([{"name": "pve1", "host": "host1", "node": node}]));
     assert_eq!((&plan["separated"], &plan["members"]), (&json!(["host1"]), &json!(["host2", "host3"])));
     assert_eq!(plan["staying"], json!(["pve2", "pve3", "pve4"]));
-    assert_eq!(plan["foreseen"], json!(["node-online", "node-answers", "ha-active"]));
+    assert_eq!(plan["foreseen"], json!(["node-online", "node-answers", "ha-active", "replication"]));
     assert_eq!((&plan["lost"], &plan["removal_ignores"]), (&json!([]), &json!([])));
 }
 
 #[test]
-fn an_unreachable_node_clears_no_checks_and_is_removed_from_ceph() {
+fn an_unreachable_node_clears_no_checks_of_the_separation_and_is_removed_from_ceph() {
     let plan = call(&nodes(), json!({"leave": ["pve4"]}));
-    assert_eq!((&plan["separated"], &plan["foreseen"]), (&json!([]), &json!([])));
+    assert_eq!((&plan["separated"], &plan["foreseen"]), (&json!([]), &json!(["replication"])));
     assert_eq!((&plan["lost"], &plan["removal_ignores"]), (&json!(["pve4"]), &json!(["ceph-services"])));
     // The Ceph daemons of the reachable node still count.
     let both = call(&nodes(), json!({"leave": ["pve3", "pve4"]}));
-    assert_eq!((&both["foreseen"], &both["removal_ignores"]), (&json!([]), &json!([])));
+    assert_eq!((&both["foreseen"], &both["removal_ignores"]), (&json!(["replication"]), &json!([])));
 }
 
 #[test]
 fn an_unknown_name_does_not_prevent_other_nodes_from_leaving() {
     let plan = call(&nodes(), json!({"leave": ["pve3", "pve9"], "unknown": ["pve9"]}));
-    assert_eq!(plan["turns"][1], json!({"name": "pve9", "host": null, "node": {"name": "pve9"}}));
+    assert_eq!(
+        plan["turns"][1],
+        json!({"name": "pve9", "host": null, "node": {"name": "pve9", "retires": true}})
+    );
     assert_eq!(plan["foreseen"][0], "node-online");
 }
 
@@ -105,7 +108,7 @@ fn a_quorum_device_is_removed_if_the_others_have_a_majority_without_it() {
     assert_eq!(device(&nodes, json!({"leave": ["pve4"]})), "goes");
     assert_eq!(device(&nodes, json!({"leave": ["pve4", "pve3"]})), "returns");
     assert_eq!(device(&nodes, json!({"leave": ["pve3"]})), Value::Null);
-    assert_eq!(call(&nodes, json!({"leave": ["pve4"]}))["foreseen"], json!(["qdevice"]));
+    assert_eq!(call(&nodes, json!({"leave": ["pve4"]}))["foreseen"], json!(["qdevice", "replication"]));
     nodes[1]["info"]["ha"] = json!({"active": true, "resources": []});
     assert!(call(&nodes, json!({"leave": ["pve4"]}))["msg"].to_string().contains("pve_ha_disarm=true"));
     assert_eq!(call(&nodes, json!({"leave": ["pve4"], "disarm": true}))["disarm"], true);
@@ -155,4 +158,58 @@ fn a_removal_is_optional_only_if_every_leaving_node_is_a_working_member() {
         let change = |nodes: &mut Value| nodes[0]["info"]["cluster"]["nodes"][2][field] = value.clone();
         assert!(!is_optional(&change, &["pve3"]), "{field}");
     }
+}
+
+/// Returns three working members, of which pve1 has two guests.
+fn three_nodes() -> Value {
+    let mut nodes = nodes();
+    nodes.as_array_mut().unwrap().pop();
+    for node in nodes.as_array_mut().unwrap() {
+        let members = node["info"]["cluster"]["nodes"].as_array_mut().unwrap();
+        members.pop();
+        members.iter_mut().for_each(|member| member["online"] = json!(true));
+    }
+    nodes[0]["info"]["guests"] = json!([{"vmid": 100, "kind": "qemu"}, {"vmid": 101, "kind": "lxc"}]);
+    nodes
+}
+
+#[test]
+fn guests_move_only_on_request_and_not_if_they_stay_on_the_node() {
+    let moving = |args| call(&three_nodes(), args)["moving"].clone();
+    assert_eq!(moving(json!({"leave": ["pve1"]})), json!([]));
+    assert_eq!(moving(json!({"leave": ["pve1"], "migrate": true, "guests": [100]})), json!([101]));
+    assert_eq!(moving(json!({"leave": ["pve1"], "migrate": true, "returns": true})), json!([]));
+}
+
+#[test]
+fn a_quorum_device_is_added_if_an_even_number_of_nodes_remains() {
+    let mut nodes = three_nodes();
+    nodes[1]["info"]["ha"] = json!({"active": true, "resources": []});
+    let plan = call(&nodes, json!({"leave": ["pve1"], "has_qnetd": true, "disarm": true}));
+    assert_eq!([&plan["adds_device"], &plan["has_device"], &plan["disarm"]], [true; 3]);
+    let limited = json!({"leave": ["pve1"], "has_qnetd": true, "excluded": ["host3"]});
+    assert!(warnings(&nodes, limited.clone()).contains("is not added without pve3"));
+    for args in [
+        limited,
+        json!({"leave": ["pve1"]}),
+        json!({"leave": ["pve1"], "has_qnetd": true, "returns": true}),
+        json!({"leave": ["pve1", "pve2"], "has_qnetd": true}),
+    ] {
+        let plan = call(&nodes, args.clone());
+        assert_eq!([&plan["adds_device"], &plan["has_device"]], [false; 2], "{args}");
+    }
+}
+
+#[test]
+fn a_repeated_run_adds_the_quorum_device_but_a_misspelt_name_does_not() {
+    let mut nodes = three_nodes();
+    nodes[0]["info"]["cluster"]["nodes"].as_array_mut().unwrap().pop();
+    nodes[2]["info"] =
+        json!({"node": "pve3", "state": "standalone", "ha": {"active": true, "resources": []}});
+    assert_eq!(call(&nodes, json!({"leave": ["pve3"], "disarm": true}))["disarm"], false);
+    assert_eq!(call(&nodes, json!({"leave": ["pve3"], "has_qnetd": true}))["adds_device"], true);
+    assert_eq!(
+        call(&nodes, json!({"leave": ["pve9"], "unknown": ["pve9"], "has_qnetd": true}))["adds_device"],
+        false
+    );
 }

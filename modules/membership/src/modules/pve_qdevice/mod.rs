@@ -30,6 +30,8 @@ struct Run<'a> {
     requests: Map<String, Value>,
     /// The members on which the device is set up in this run.
     members: Option<Vec<String>>,
+    /// In a preview, the nodes that will have left the cluster.
+    leaving: Vec<String>,
     check_mode: bool,
     /// Whether this is the preview of a run that installs the missing packages first.
     will_install: bool,
@@ -53,6 +55,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         },
         requests: args.requests.unwrap_or_default(),
         members: args.members,
+        leaving: if check_mode { args.leaving } else { Vec::new() },
         check_mode,
         will_install: check_mode && args.will_install,
         deadline: Deadline::after(node, Duration::from_secs(args.timeout)),
@@ -120,7 +123,10 @@ impl Run<'_> {
         if node.exists(QDEVICE_PAUSED) {
             request.paused_section = node.pmxcfs().read(qdevice::PAUSED_SECTION)?;
         }
-        let facts = qdevice::inspect(node, &request)?;
+        let mut facts = qdevice::inspect(node, &request)?;
+        for name in &self.leaving {
+            facts.conf.remove_node(name);
+        }
         self.ensure_all_members_included(&facts)?;
         let is_request = self.state == State::Requested;
         let can_authenticate = facts.can_authenticate(&request);
@@ -137,7 +143,7 @@ impl Run<'_> {
         let mut refusals = qdevice::setup_refusals(node, &facts, &request)?;
         refusals.retain(|refusal| !self.is_solved_by_install(refusal));
         if !facts.conf.has_qdevice() {
-            refusals.extend(conf_guard::query(node, &[])?);
+            refusals.extend(conf_guard::query(node, &self.leaving)?);
         }
         self.refuse(refusals)?;
         if is_request && can_authenticate {

@@ -45,6 +45,9 @@ pub struct Args {
     /// The nodes on which the device is set up in this run. The module fails if the cluster has any other member,
     /// because each member needs a certificate.
     pub members: Option<Vec<String>>,
+    /// In check mode, the nodes that will have left the cluster before the device is set up.
+    #[option(default = [])]
+    pub leaving: Vec<String>,
     /// In check mode, report a missing package as a change instead of refusing. Use this if you install the package
     /// afterwards.
     #[option(default = false)]

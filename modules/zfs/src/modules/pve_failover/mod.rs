@@ -81,7 +81,9 @@ fn fail_over(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> W
         (true, true) => "no guest needs to be started from a replica".to_owned(),
     };
     let guests = failovers.iter().map(|failover| failover.guest.vmid).collect();
-    Ok(Outcome::new(!did.is_empty(), msg).returning(Output { replicas, did, guests }))
+    let targets =
+        failovers.iter().map(|failover| (failover.guest.vmid.to_string(), failover.target.clone())).collect();
+    Ok(Outcome::new(!did.is_empty(), msg).returning(Output { replicas, did, guests, targets }))
 }
 
 /// Fails if a guest that is to move may still be running on its node.

@@ -45,12 +45,10 @@ impl Request {
 pub(super) struct Failover {
     pub(super) guest: StoppedGuest,
     /// The node on which the guest is to be.
-    target: String,
+    pub(super) target: String,
     /// Absent if an earlier run has moved the guest.
     relocation: Option<Relocation>,
     start: Start,
-    /// The jobs that would replicate the guest to a node that is being removed.
-    obsolete_jobs: Vec<String>,
 }
 
 struct Relocation {
@@ -101,7 +99,6 @@ impl Planner<'_> {
                 disabled_jobs: disabled.iter().map(with_target).collect(),
             }),
             start: self.start(guest, lost)?,
-            obsolete_jobs,
         })
     }
 
@@ -134,8 +131,7 @@ impl Planner<'_> {
             "guest {vmid} is on {owner}, and was not replicated from {}: do not list it",
             self.lost_nodes.join(" or ")
         );
-        let obsolete_jobs = self.obsolete_jobs(vmid, owner)?;
-        Ok(Failover { guest, target: owner.clone(), relocation: None, start, obsolete_jobs })
+        Ok(Failover { guest, target: owner.clone(), relocation: None, start })
     }
 
     fn start(&self, guest: &StoppedGuest, owner: &str) -> anyhow::Result<Start> {
@@ -146,6 +142,7 @@ impl Planner<'_> {
         Ok(if is_disabled { Start::DisabledInHa } else { Start::Yes })
     }
 
+    /// Returns the jobs that the removal replaces afterwards.
     fn obsolete_jobs(&self, vmid: u32, owner: &str) -> anyhow::Result<Vec<String>> {
         if self.is_removal { self.jobs_to_lost_nodes(vmid, owner) } else { Ok(Vec::new()) }
     }
@@ -183,8 +180,7 @@ impl Failover {
             (_, Some(replica)) => Some(format!("move {name} to {target} with {replica}")),
             (_, None) => None,
         };
-        let deleted = self.obsolete_jobs.iter().map(|id| format!("delete replication job {id}"));
-        held.chain(action).chain(deleted).collect()
+        held.chain(action).collect()
     }
 
     /// Returns what is left for the user to do.
@@ -201,8 +197,7 @@ impl Failover {
         held.chain(disabled).collect()
     }
 
-    /// Jobs are disabled first, because they may run as soon as the guest has moved. They are deleted last, because they
-    /// are how the next run recognises a guest that has moved but not started.
+    /// Jobs are disabled first, because they may run as soon as the guest has moved.
     pub(super) fn apply(&self, node: &Node, timeout: Duration) -> anyhow::Result<()> {
         self.held_jobs().iter().try_for_each(|(id, _)| restored::disable_replication(node, id))?;
         if let Some(source) = self.source() {
@@ -214,7 +209,7 @@ impl Failover {
         if self.start == Start::Yes {
             failover::start(node, &self.guest, &self.target, timeout)?;
         }
-        self.obsolete_jobs.iter().try_for_each(|id| failover::delete_job(node, id))
+        Ok(())
     }
 
     fn held_jobs(&self) -> &[(String, String)] {

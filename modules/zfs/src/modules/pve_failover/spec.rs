@@ -22,7 +22,7 @@ pub struct Args {
     /// for it. Without guests, the module only reports.
     #[option(default = [], max_items = limits::GUESTS)]
     pub guests: Vec<String>,
-    /// The playbook's operation. V(remove) makes the module delete the guests' jobs to the nodes. V(reinstate), in check
+    /// The playbook's operation. With V(remove), the guests' jobs to the nodes are replaced afterwards. V(reinstate), in check
     /// mode, predicts the result before the nodes have joined.
     #[option(internal)]
     pub during: Option<During>,
@@ -60,6 +60,9 @@ pub struct Output {
     /// The IDs of the requested guests that are, or would be, on another node afterwards.
     #[result(internal)]
     pub guests: Vec<u32>,
+    /// The node of each of those guests.
+    #[result(internal)]
+    pub targets: BTreeMap<String, String>,
 }
 
 /// The module specification.

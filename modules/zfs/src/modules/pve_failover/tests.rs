@@ -72,7 +72,7 @@ fn a_guest_starts_on_the_node_with_the_newest_replica_only_on_request() {
     );
     let preview = call(&fake, request.clone(), true);
     assert_unchanged(&fake, &before);
-    assert_eq!(preview["did"][1], "delete replication job 100-1");
+    assert_eq!(preview["targets"], json!({"100": "pve2"}));
     assert_eq!(call(&fake, request.clone(), false)["did"], preview["did"]);
     assert_eq!(fake.machine().read("/etc/pve/nodes/pve2/qemu-server/100.conf"), CONFIG);
     assert!(

@@ -33,9 +33,9 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "guests",
         "The node has no guests, apart from those that you have chosen to remove from the cluster with it.",
-        "Migrate the guests, or list them in `pve_leave_guests` (`pve_reset_guests` for `reset`): a reachable node \
-         keeps them. If the node is powered off, you can [move \
-         them](remove-nodes.md#remove-a-lost-node-that-had-guests) instead.",
+        "[Move them](remove-nodes.md#retire-a-node-that-has-guests) with `pve_leave_migrate=true`, or list them in \
+         `pve_leave_guests` (`pve_reset_guests` for `reset`): a reachable node keeps them. See also [a lost \
+         node](remove-nodes.md#remove-a-lost-node-that-had-guests).",
         (),
     ),
     Check::mandatory(
@@ -73,7 +73,8 @@ pub const REFUSALS: &[Check] = &[
     Check::mandatory(
         "ha-resources",
         "No HA resource is assigned to the node.",
-        "Wait until the resources are recovered on other nodes, migrate them, or remove them from HA. See \
+        "Set `pve_leave_migrate=true` if the node works. Otherwise, wait until the resources are recovered on other \
+         nodes, or remove them from HA. See \
          also [frozen HA resources](troubleshooting.md#frozen-ha-resources).",
         (),
     ),
@@ -93,8 +94,16 @@ pub const REFUSALS: &[Check] = &[
     ),
     Check::error(
         "replication",
-        "No replication job has the node as its target.",
-        "Remove the jobs with `pvesr delete JOB`. Add `--force` if the node is offline.",
+        "No replication job has the node as its target. C(remove) replaces these jobs, and requires only that every \
+         replicated guest still has a replica afterwards.",
+        "Give another node the guest's storage and enough space, or ignore this check to \
+         [accept the loss](remove-nodes.md#replicas). With `rejoin`, ignoring it keeps the jobs.",
+        (),
+    ),
+    Check::error(
+        "backup-job",
+        "No guest that moves away depends on a backup job that runs only on the node.",
+        "Edit the job so that it runs on all nodes and selects these guests.",
         (),
     ),
     Check::mandatory(
@@ -201,9 +210,10 @@ fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
     // The guests that are already listed may exist only in the /etc/pve of a node that was separated by hand.
     let all_guests: BTreeSet<&u32> = guests.iter().chain(&request.guests).collect();
     let all_guests = Vec::from_iter(all_guests.into_iter().map(u32::to_string)).join(",");
+    let migrate = if request.retires { "set pve_leave_migrate=true to migrate" } else { "migrate" };
     let text = match may_be_running(facts, request) {
         true => format!(
-            "node \"{name}\" has guests ({blocking_guests}): migrate them if it is a working member\n  or run \
+            "node \"{name}\" has guests ({blocking_guests}): {migrate} them if it is a working member\n  or run \
              sddc.pve.remove -e pve_remove={name} -e pve_leave_guests={all_guests} (module option \"guests\"): a \
              reachable node keeps its own copy of its guests, which continue to run outside the cluster"
         ),
@@ -366,6 +376,14 @@ fn check_ha_resources(facts: &Facts, request: &Request) -> Option<Finding> {
         );
         return refusal("ha-resources", text);
     }
+    if request.retires && facts.membership.online.contains(&request.name) {
+        let (name, resources) = (&request.name, facts.ha_resources.join(", "));
+        let text = format!(
+            "HA has placed {resources} on node \"{name}\": set pve_leave_migrate=true to migrate them, and do not \
+             list them in pve_leave_guests"
+        );
+        return refusal("ha-resources", text);
+    }
     refusal(
         "ha-resources",
         format!(
@@ -407,21 +425,17 @@ fn check_ceph_daemons(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn check_replication(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.conf_entry.is_some() && !facts.replication_jobs.is_empty()).then_some(())?;
-    // Without `--force`, a job is deleted only after its target has been cleaned up over SSH (PVE/Replication.pm,
-    // `replicate`).
-    let command = match facts.membership.online.contains(&request.name) {
-        true => "pvesr delete JOB",
-        false => "pvesr delete JOB --force",
-    };
-    refusal(
-        "replication",
+    let (name, jobs) = (&request.name, facts.replication_jobs.join(", "));
+    let remedy = if request.rejoins {
+        "set pve_ignore_checks=replication to keep these jobs, which fail until the node has joined again"
+            .to_owned()
+    } else {
         format!(
-            "guests are replicated to node \"{name}\" by {jobs}: remove these jobs ({command}). If you ignore this \
-             check, the jobs will fail, and a VM without a second job can no longer migrate",
-            name = request.name,
-            jobs = facts.replication_jobs.join(", ")
-        ),
-    )
+            "run sddc.pve.remove -e pve_remove={name}, which gives the guests other replicas\n  if you ignore this \
+             check instead, the jobs will fail, and a VM without a second job can no longer migrate"
+        )
+    };
+    refusal("replication", format!("guests are replicated to node \"{name}\" by {jobs}: {remedy}"))
 }
 
 /// The guests have already lost their way out if the node is offline.

@@ -138,12 +138,21 @@ fn findings_are_transient_if_the_cluster_has_not_yet_noticed_the_outage() {
 }
 
 #[test]
-fn deleting_a_replication_job_to_an_offline_node_requires_force() {
-    let mut facts = Facts { replication_jobs: vec!["100-0".into()], ..facts() };
-    let advice = |facts: &Facts| check_replication(facts, &request()).unwrap().finding;
-    assert!(advice(&facts).contains("(pvesr delete JOB --force)"));
+fn the_advice_for_replication_jobs_deletes_no_replica() {
+    let facts = Facts { replication_jobs: vec!["100-0".into()], ..facts() };
+    let advice = |rejoins| check_replication(&facts, &Request { rejoins, ..request() }).unwrap().finding;
+    assert!(advice(false).contains("sddc.pve.remove -e pve_remove=pve4") && !advice(false).contains("pvesr"));
+    assert!(advice(true).contains("pve_ignore_checks=replication to keep these jobs"));
+}
+
+#[test]
+fn the_findings_for_the_guests_of_a_working_node_name_the_request_to_move_them() {
+    let mut facts = Facts { guests: vec![100, 101], ha_resources: vec!["vm:101".into()], ..facts() };
     facts.membership.online.insert(request().name);
-    assert!(advice(&facts).contains("(pvesr delete JOB)"));
+    let request = Request { retires: true, ..request() };
+    for finding in [check_guests(&facts, &request), check_ha_resources(&facts, &request)] {
+        assert!(finding.unwrap().finding.contains("pve_leave_migrate=true"));
+    }
 }
 
 #[test]

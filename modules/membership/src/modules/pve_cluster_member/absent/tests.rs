@@ -471,21 +471,77 @@ fn a_recorded_key_is_revoked_whatever_its_comment_unless_a_remaining_member_uses
 }
 
 const MAINTENANCE_RECORD: &str = "/etc/pve/priv/sddc-pve/maintenance/pve3.json";
-const END_MAINTENANCE: &str = "ha-manager crm-command node-maintenance disable pve3";
+const HA_LOCK: &str = "/etc/pve/priv/lock/ha_manager_lock";
+const HA_STATUS: &str = r#"{"master_node":"pve2","node_request":{"pve3":{"maintenance":1}},"node_status":{"pve2":"online","pve3":"gone"},
+    "service_status":{"ct:100":{"failed_nodes":["pve3"],"maintenance_node":"pve3","node":"pve2","state":"started"}}}"#;
 
 fn member_with_maintenance() -> Fake {
     let fake = member();
     fake.write(MAINTENANCE_RECORD, "{}");
-    fake.write("/etc/pve/ha/manager_status", r#"{"node_request": {"pve3": {"maintenance": 1}}}"#);
-    fake.answer(END_MAINTENANCE, 0, "");
+    fake.write(MANAGER_STATUS, HA_STATUS);
     fake
 }
 
 #[test]
-fn maintenance_ends_with_the_removal() {
+fn ha_forgets_the_node_and_its_maintenance_once_the_master_has_released_its_lock() {
     let fake = member_with_maintenance();
+    std::fs::create_dir_all(fake.path(HA_LOCK)).unwrap();
+    fake.on(|machine, cmd| {
+        cmd.line().ends_with("root@10.88.0.12 systemctl try-restart --no-block pve-ha-crm").then(|| {
+            std::fs::remove_dir(machine.path(HA_LOCK)).unwrap();
+            Ok(host::Output { code: Some(0), ..host::Output::default() })
+        })
+    });
     assert_eq!(call(&fake, args())["changed"], true);
-    assert!(!fake.path(MAINTENANCE_RECORD).exists() && fake.calls().contains(&END_MAINTENANCE.to_owned()));
+    let expected = json!({"master_node": "pve2", "node_request": {}, "node_status": {"pve2": "online"},
+        "service_status": {"ct:100": {"failed_nodes": [], "node": "pve2", "state": "started"}}});
+    assert_eq!(serde_json::from_str::<Value>(&fake.machine().read(MANAGER_STATUS)).unwrap(), expected);
+    assert!(!fake.path(MAINTENANCE_RECORD).exists() && !fake.path(HA_LOCK).exists());
+    assert_eq!(call(&fake, args())["changed"], false);
+}
+
+#[test]
+fn the_status_of_ha_is_never_written_without_its_lock_and_stays_a_leftover() {
+    let fake = member_with_maintenance();
+    std::fs::create_dir_all(fake.path(HA_LOCK)).unwrap();
+    fake.on(|_, cmd| {
+        cmd.line()
+            .ends_with("pve-ha-crm")
+            .then(|| Ok(host::Output { code: Some(0), ..host::Output::default() }))
+    });
+    let result = call(&fake, args());
+    assert!(result["warnings"].to_string().contains("HA still remembers pve3"), "{result:?}");
+    assert_eq!(fake.machine().read(MANAGER_STATUS), HA_STATUS);
+    std::fs::remove_dir(fake.path(HA_LOCK)).unwrap();
+    assert_eq!(call(&fake, args())["changed"], true);
+    assert!(!fake.machine().read(MANAGER_STATUS).contains("pve3"));
+}
+
+#[test]
+fn the_lock_is_held_until_a_waiting_manager_has_seen_the_new_status() {
+    let fake = member_with_maintenance();
+    fake.write(MANAGER_STATUS, HA_STATUS.replacen('{', r#"{"timestamp":4000000000,"#, 1));
+    let steps = call(&fake, args())["steps"].clone();
+    let step = steps
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|step| step["name"] == "remove it from the state of HA")
+        .unwrap();
+    assert!(step["detail"] == "removed" && step["elapsed"].as_f64().unwrap() > 8.0, "{step}");
+}
+
+#[test]
+fn a_retired_node_is_taken_out_of_storages_and_jobs_without_a_warning() {
+    let (fake, mut args) = (member(), args());
+    fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve3\n");
+    args["nodes"][0]["retires"] = json!(true);
+    args["ignore"] = json!(["replication"]);
+    let result = call(&fake, args.clone());
+    assert!(!result.contains_key("warnings") && !result.contains_key("failed"), "{result:?}");
+    assert_eq!(fake.machine().read("/etc/pve/storage.cfg"), "zfspool: local\n\tnodes pve1\n");
+    assert_eq!(fake.machine().read("/etc/pve/replication.cfg"), "");
+    assert_eq!(call(&fake, args)["changed"], false);
 }
 
 #[test]
@@ -493,7 +549,7 @@ fn node_that_rejoins_keeps_its_maintenance_and_its_place_in_ha_rules() {
     let (fake, mut args) = (member_with_maintenance(), args());
     args["nodes"][0]["rejoins"] = json!(true);
     assert_eq!(call(&fake, args)["changed"], true);
-    assert!(fake.path(MAINTENANCE_RECORD).exists() && !fake.calls().contains(&END_MAINTENANCE.to_owned()));
+    assert!(fake.path(MAINTENANCE_RECORD).exists() && fake.machine().read(MANAGER_STATUS) == HA_STATUS);
     assert_eq!(fake.machine().read("/etc/pve/ha/rules.cfg"), RULES);
 }
 
@@ -529,7 +585,7 @@ fn after_a_failover_only_the_job_that_proxmox_will_reverse_needs_the_node() {
         "local: 100-0\n\ttarget pve1\n\tsource pve3\n\nlocal: 100-1\n\ttarget pve2\n\tsource pve3\n",
     );
     let mut args = args();
-    assert!(call(&fake, args.clone())["msg"].to_string().contains("by 100-0: remove these jobs"));
+    assert!(call(&fake, args.clone())["msg"].to_string().contains("by 100-0: run sddc.pve.remove"));
     args["ignore"] = json!(["replication"]);
     let warnings = call(&fake, args)["warnings"].to_string();
     assert!(warnings.contains("its address in local 100-0: remove"), "{warnings}");
