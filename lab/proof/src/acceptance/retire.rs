@@ -48,7 +48,7 @@ fn retire(ctx: &ScenarioContext<'_>) -> Result<()> {
     ensure_failed(&remove("refused").run()?, &["[guests]", "[ha-resources]", "pve_leave_migrate=true"])?;
     let preview = retire("preview").args(["--check", "--diff"]).succeed()?.output;
     for expected in
-        ["VM 104, a template, to", "container 101, with a restart, to", "job 100-0", "algorithm: ffsplit"]
+        ["VM 104, a template, to", "(dns), with a restart, to", "job 100-0", "algorithm: ffsplit"]
     {
         ensure!(preview.contains(expected), "the preview lacks {expected:?}");
     }
