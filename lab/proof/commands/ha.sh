@@ -13,6 +13,9 @@ ha-manager crm-command arm-ha; await 'ha-manager status | grep -q "fencing armed
 ha-manager rules set resource-affinity apart --disable 1
 typed 'ha-manager rules set {} {} --delete disable' {}=resource-affinity {}=apart; [ "$(grep -c disable /etc/pve/ha/rules.cfg)" = 0 ]
 typed 'ha-manager rules remove NAME' NAME=apart; [ "$(grep -c apart /etc/pve/ha/rules.cfg)" = 0 ]
+ha-manager rules add node-affinity near --resources vm:100 --nodes pve1,pve2,pve3
+typed 'ha-manager rules set node-affinity {} --nodes {}' {}=near {}=pve1:1,pve2:1,pve3:1; grep -q 'nodes pve1:1' /etc/pve/ha/rules.cfg
+ha-manager rules remove near
 typed 'ha-manager set SID --state ignored' SID=vm:100
 typed 'ha-manager set SID --state started' SID=vm:100; [ "$(grep -c 'state ignored' /etc/pve/ha/resources.cfg)" = 0 ]
 typed 'ha-manager set {} --state disabled' {}=vm:100; grep -q 'state disabled' /etc/pve/ha/resources.cfg

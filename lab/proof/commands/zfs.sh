@@ -10,6 +10,8 @@ zfs create -u -o encryption=on -o keyformat=passphrase -o keylocation=file:///ro
 typed 'zfs load-key -a'; [ "$(zfs get -H -o value keystatus tank/typed)" = available ]; zfs destroy tank/typed
 sleep 60 | zfs recv tank/stalled & receiver=$!
 typed 'kill {}' {}=$receiver; await "! grep -qa recv /proc/$receiver/cmdline"
+sleep 60 | zfs recv tank/stalled & receiver=$!
+typed 'kill -9 {}' {}=$receiver; await "! grep -qa recv /proc/$receiver/cmdline"
 zfs create tank/rolled; zfs snapshot tank/rolled@first; zfs snapshot tank/rolled@second
 typed 'zfs rollback -r {}@{}' {}=tank/rolled {}=first; [ "$(zfs list -H -r -t snapshot tank/rolled | wc -l)" = 1 ]; zfs destroy -r tank/rolled
 zpool export tank

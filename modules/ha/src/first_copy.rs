@@ -5,7 +5,6 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::ensure;
 use formats::disk::format_size;
 use formats::replication::State;
 use host::{Deadline, Node, Progress};
@@ -21,100 +20,141 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How often the amount of copied data is measured, unless the caller asks for interim results.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(30);
 
+/// The state of the wait, which outlives an interim result.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Waiting {
+    /// Why the replication of a guest was given up, by its resource ID.
+    pub failures: BTreeMap<String, String>,
+    /// The failed jobs that could not be retried yet, because their guest is busy.
+    postponed: BTreeSet<String>,
+    progress: Measurement,
+}
+
 /// The progress at the last measurement that found any.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub struct Measurement {
+struct Measurement {
     pending_jobs: usize,
     copied: u64,
     time: u64,
 }
 
-/// Retries the jobs that have failed, since the user has probably fixed the cause. Returns the IDs of those that must be
-/// retried later, because their guest is busy.
-pub(crate) fn retry_failed(node: &Node, copies: &[FirstCopy]) -> anyhow::Result<BTreeSet<String>> {
-    let mut postponed = copies.iter().map(|copy| copy.job.id.clone()).collect();
-    retry(node, copies, &mut postponed)?;
-    Ok(postponed)
-}
-
-/// Retries those of the jobs in `ids` that are still marked as failed, and keeps only the ones whose guest is busy.
-fn retry(node: &Node, copies: &[FirstCopy], ids: &mut BTreeSet<String>) -> anyhow::Result<()> {
-    if ids.is_empty() {
-        return Ok(());
+impl Waiting {
+    /// Retries the jobs that have failed, since the user has probably fixed the cause.
+    pub(crate) fn retry_failed(&mut self, node: &Node, copies: &[FirstCopy]) -> anyhow::Result<()> {
+        self.postponed = copies.iter().map(|copy| copy.job.id.clone()).collect();
+        self.retry(node, copies)
     }
-    let mut postponed = BTreeSet::new();
-    for (FirstCopy { job, source, .. }, state) in pending(node, copies)? {
-        if ids.contains(&job.id) && has_failed(&state) && !replicas::schedule_now(node, source, job)? {
-            postponed.insert(job.id.clone());
+
+    /// Retries the postponed jobs that are still marked as failed, and keeps only the ones whose guest is busy.
+    fn retry(&mut self, node: &Node, copies: &[FirstCopy]) -> anyhow::Result<()> {
+        if self.postponed.is_empty() {
+            return Ok(());
+        }
+        let due = std::mem::take(&mut self.postponed);
+        for (FirstCopy { job, sid, source, .. }, state) in self.pending(node, copies)? {
+            if due.contains(&job.id) && has_failed(&state) {
+                match replicas::schedule_now(node, source, job) {
+                    Ok(true) => {}
+                    Ok(false) => _ = self.postponed.insert(job.id.clone()),
+                    Err(error) => self.give_up(sid, format!("{error:#}")),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops waiting for the jobs of a guest.
+    pub(crate) fn give_up(&mut self, sid: &str, reason: String) {
+        self.failures.entry(sid.to_owned()).or_insert(reason);
+    }
+
+    /// Waits until each guest's copies have finished or one of them has failed, and gives up the rest if none makes progress
+    /// for `stall_timeout`. If they are still running after `interim`, returns a description of the progress instead.
+    pub(crate) fn wait(
+        &mut self,
+        node: &Node,
+        copies: &[FirstCopy],
+        stall_timeout: Duration,
+        interim: Option<Duration>,
+    ) -> anyhow::Result<Option<String>> {
+        loop {
+            let deadline = Deadline::after(node, interim.unwrap_or(MEASUREMENT_INTERVAL));
+            let unfinished = deadline.wait(node, "the first replication", POLL_INTERVAL, || {
+                let unfinished = self.poll(node, copies)?;
+                let is_done = unfinished.is_empty() || deadline.is_expired(node);
+                Ok(if is_done { Progress::Done(unfinished) } else { Progress::Pending(String::new()) })
+            })?;
+            if unfinished.is_empty() {
+                return Ok(None);
+            }
+            let (copied, description) = measure(node, &unfinished)?;
+            if (unfinished.len(), copied) != (self.progress.pending_jobs, self.progress.copied) {
+                self.progress =
+                    Measurement { pending_jobs: unfinished.len(), copied, time: unix_seconds(node) };
+            }
+            if unix_seconds(node) >= self.progress.time + stall_timeout.as_secs() {
+                let reason = format!(
+                    "replication made no progress for {} s ({description}): see \"pvesr status\" on the guest's node, and run \
+                     this again to keep waiting",
+                    stall_timeout.as_secs()
+                );
+                for (copy, _) in unfinished {
+                    self.give_up(&copy.sid, reason.clone());
+                }
+                return Ok(None);
+            }
+            if interim.is_some() {
+                return Ok(Some(description));
+            }
         }
     }
-    *ids = postponed;
-    Ok(())
-}
 
-/// Waits until all copies have finished, and fails if none makes progress for `stall_timeout`. If they are still running
-/// after `interim`, returns a description of the progress instead. The jobs in `postponed` have yet to be retried.
-pub(crate) fn wait(
-    node: &Node,
-    copies: &[FirstCopy],
-    postponed: &mut BTreeSet<String>,
-    last: &mut Measurement,
-    stall_timeout: Duration,
-    interim: Option<Duration>,
-) -> anyhow::Result<Option<String>> {
-    loop {
-        let deadline = Deadline::after(node, interim.unwrap_or(MEASUREMENT_INTERVAL));
-        let unfinished = deadline.wait(node, "the first replication", POLL_INTERVAL, || {
-            retry(node, copies, postponed)?;
-            let unfinished = pending(node, copies)?;
-            for (FirstCopy { job, source, .. }, state) in &unfinished {
-                ensure!(
-                    !has_failed(state) || postponed.contains(&job.id),
-                    "replication job {0} to {1} failed, so no guest was added to HA: fix the cause that /var/log/pve/replicate/{0} on \
-                     {source} shows, and run this again. The job's last error was: {2}",
+    /// Gives up the guests with a failed job, and returns the copies that remain to be waited for.
+    fn poll<'c>(
+        &mut self,
+        node: &Node,
+        copies: &'c [FirstCopy],
+    ) -> anyhow::Result<Vec<(&'c FirstCopy, State)>> {
+        self.retry(node, copies)?;
+        let mut unfinished = self.pending(node, copies)?;
+        for (FirstCopy { job, sid, source, .. }, state) in &unfinished {
+            if has_failed(state) && !self.postponed.contains(&job.id) {
+                let reason = format!(
+                    "replication job {0} to {1} failed: fix the cause that /var/log/pve/replicate/{0} on {source} shows, and \
+                     run this again. The job's last error was: {2}",
                     job.id,
                     job.target,
                     state.error.trim().replace('\n', " | ")
                 );
+                self.give_up(sid, reason);
             }
-            let is_done = unfinished.is_empty() || deadline.is_expired(node);
-            Ok(if is_done { Progress::Done(unfinished) } else { Progress::Pending(String::new()) })
-        })?;
-        if unfinished.is_empty() {
-            return Ok(None);
         }
-        let (copied, description) = measure(node, &unfinished)?;
-        if (unfinished.len(), copied) != (last.pending_jobs, last.copied) {
-            *last = Measurement { pending_jobs: unfinished.len(), copied, time: unix_seconds(node) };
+        unfinished.retain(|(copy, _)| !self.failures.contains_key(&copy.sid));
+        Ok(unfinished)
+    }
+
+    /// Returns the copies that have neither finished nor been given up, each with the state of its job.
+    fn pending<'c>(
+        &self,
+        node: &Node,
+        copies: &'c [FirstCopy],
+    ) -> anyhow::Result<Vec<(&'c FirstCopy, State)>> {
+        let mut states = BTreeMap::new();
+        let mut pending = Vec::new();
+        for copy in copies.iter().filter(|copy| !self.failures.contains_key(&copy.sid)) {
+            if let Entry::Vacant(entry) = states.entry(&copy.source) {
+                entry.insert(replicas::states_on(node, &copy.source)?);
+            }
+            let state = states[&copy.source].for_job(&copy.job);
+            pending.extend((!state.is_successful()).then_some((copy, state)));
         }
-        ensure!(
-            unix_seconds(node) < last.time + stall_timeout.as_secs(),
-            "replication made no progress for {} s, so no guest was added to HA ({description}): see \"pvesr status\" on the guest's \
-             node, and run this again to keep waiting",
-            stall_timeout.as_secs()
-        );
-        if interim.is_some() {
-            return Ok(Some(description));
-        }
+        Ok(pending)
     }
 }
 
 /// `pvesr schedule-now` resets the time of the last attempt, but not the count of failures.
 fn has_failed(state: &State) -> bool {
     state.fail_count > 0 && state.last_try > 0 && state.pid.is_none()
-}
-
-/// Returns the copies that have not finished, each with the state of its job.
-fn pending<'c>(node: &Node, copies: &'c [FirstCopy]) -> anyhow::Result<Vec<(&'c FirstCopy, State)>> {
-    let (mut states, mut pending) = (BTreeMap::new(), Vec::new());
-    for copy in copies {
-        if let Entry::Vacant(entry) = states.entry(&copy.source) {
-            entry.insert(replicas::states_on(node, &copy.source)?);
-        }
-        let state = states[&copy.source].for_job(&copy.job);
-        pending.extend((!state.is_successful()).then_some((copy, state)));
-    }
-    Ok(pending)
 }
 
 /// Returns the bytes that the running jobs have on their targets, and a description of all unfinished jobs.

@@ -12,6 +12,7 @@ mod first_copy;
 pub mod first_run;
 pub mod forecast;
 pub mod modules;
+mod partial;
 mod plan;
 mod recoverable;
 mod replication;

@@ -236,10 +236,15 @@ fn is_same_rule(current: &Section, desired: &Section) -> bool {
         rule.list("resources").into_iter().map(str::to_owned).collect()
     };
     resources(current) == resources(desired)
-        && current.nodes() == desired.nodes()
-        && current.is_strict() == desired.is_strict()
-        && current.is_negative() == desired.is_negative()
+        && has_same_placement(current, desired)
         && current.value("comment") == desired.value("comment")
+}
+
+/// Returns whether two rules would place the same resources alike.
+pub(crate) fn has_same_placement(first: &Section, second: &Section) -> bool {
+    first.nodes() == second.nodes()
+        && first.is_strict() == second.is_strict()
+        && first.is_negative() == second.is_negative()
 }
 
 /// Plans the removal of resources. Proxmox VE also removes a resource from its rules, and deletes a rule that has no

@@ -27,6 +27,8 @@ use super::recoverable::RecoverableResource;
 pub(crate) struct FirstCopy {
     /// The job, with the node that it writes to as its target.
     pub(crate) job: Job,
+    /// The guest's resource ID.
+    pub(crate) sid: String,
     pub(crate) source: String,
     pub(crate) datasets: BTreeSet<String>,
     /// The step as it is shown to the user.
@@ -150,7 +152,8 @@ impl Planner<'_> {
         }
         let sid = guest.resource.sid();
         let description = format!("wait for replication job {} to copy {sid} to {}", job.id, job.target);
-        self.plan.copies.push(FirstCopy { job, source, datasets: disks.clone(), description, is_new: false });
+        let datasets = disks.clone();
+        self.plan.copies.push(FirstCopy { job, sid, source, datasets, description, is_new: false });
         Ok(())
     }
 
@@ -188,7 +191,7 @@ impl Planner<'_> {
         let size = format_size(run.transfers.values().map(|transfer| transfer.bytes).sum());
         let description = format!("add replication job {}, which copies {size} of {sid} to {target}", job.id);
         let (source, datasets) = (source.clone(), disks.clone());
-        self.plan.copies.push(FirstCopy { job, source, datasets, description, is_new: true });
+        self.plan.copies.push(FirstCopy { job, sid, source, datasets, description, is_new: true });
         Ok(())
     }
 
@@ -297,13 +300,6 @@ impl Plan {
         self.copies.iter().filter(|copy| copy.is_new).map(|copy| copy.job.clone()).collect()
     }
 
-    /// Returns the IDs of the new jobs that the cluster has by now.
-    pub(crate) fn added_jobs(&self, node: &Node) -> anyhow::Result<Vec<String>> {
-        let existing = replicas::jobs(node)?;
-        let exists = |new: &Job| existing.iter().any(|job| job.id == new.id && job.target == new.target);
-        Ok(self.new_jobs().into_iter().filter(exists).map(|job| job.id).collect())
-    }
-
     /// Replaces what the nodes have reported about the planned jobs, which may be out of date, with their current state.
     /// A job whose first run will be waited for counts as reliable.
     pub(crate) fn update(
@@ -321,24 +317,21 @@ impl Plan {
         }
         Ok(())
     }
+}
 
-    /// Adds the new jobs. `rate` is in megabytes per second.
-    pub(crate) fn add_jobs(&self, node: &Node, rate: Option<u32>, deadline: Deadline) -> anyhow::Result<()> {
+impl FirstCopy {
+    /// Adds the job, unless the cluster has it. `rate` is in megabytes per second.
+    pub(crate) fn add_job(&self, node: &Node, rate: Option<u32>, deadline: Deadline) -> anyhow::Result<()> {
+        let job = &self.job;
         pvesh::apply(node, deadline, || {
-            let existing =
-                BTreeSet::from_iter(replicas::jobs(node)?.into_iter().map(|job| (job.id, job.target)));
-            let is_missing = |copy: &&FirstCopy| {
-                copy.is_new && !existing.contains(&(copy.job.id.clone(), copy.job.target.clone()))
-            };
-            let change = |FirstCopy { job, .. }: &FirstCopy| {
-                let change =
-                    Change::new(format!("add replication job {}", job.id), "create", "/cluster/replication");
-                let change = change.with("id", &job.id).with("type", "local").with("target", &job.target);
-                rate.iter().fold(change.with("schedule", &job.schedule), |change, rate| {
-                    change.with("rate", rate.to_string())
-                })
-            };
-            Ok(self.copies.iter().filter(is_missing).map(change).collect())
+            if replicas::jobs(node)?.iter().any(|other| other.id == job.id && other.target == job.target) {
+                return Ok(Vec::new());
+            }
+            let change =
+                Change::new(format!("add replication job {}", job.id), "create", "/cluster/replication");
+            let change = change.with("id", &job.id).with("type", "local").with("target", &job.target);
+            let change = change.with("schedule", &job.schedule);
+            Ok(vec![rate.iter().fold(change, |change, rate| change.with("rate", rate.to_string()))])
         })
     }
 }

@@ -4,7 +4,6 @@
 pub(crate) mod choice;
 mod leftovers;
 mod runs;
-mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
@@ -23,7 +22,7 @@ use servicing::maintenance::StoppedGuest;
 use servicing::outage::replicas::{self, Comparison, Verdict};
 use tools::guests::{self, Kind};
 use tools::lrm::ManagerStatus;
-use tools::{member_ssh, quorumtool, zfs};
+use tools::{member_ssh, quorumtool, zfs, zfs_transfers};
 
 use choice::{Evidence, Options};
 
@@ -69,7 +68,7 @@ pub(crate) fn stranded_guests(
     let targets: BTreeSet<&String> = copies.filter(|(_, copy)| copy.is_ok()).map(|(name, _)| name).collect();
     let mut transfers = BTreeMap::new();
     for target in targets {
-        transfers.insert(target.clone(), transfers::on_member(node, target)?);
+        transfers.insert(target.clone(), zfs_transfers::on_member(node, target)?);
         capabilities.capacities.insert(target.clone(), other_member::capacity_for(node, target, &configs)?);
     }
     let mut stranded = Vec::new();
@@ -106,6 +105,27 @@ pub(crate) fn stranded_guests(
         });
     }
     Ok(stranded)
+}
+
+/// Describes what still threatens the disks of the guests that HA has recovered from the lost nodes.
+pub(crate) fn threats_to_recovered_guests(
+    node: &Node,
+    lost_nodes: &[String],
+    online: &BTreeSet<String>,
+) -> anyhow::Result<Vec<String>> {
+    let mut jobs = observe::replicas::jobs(node)?;
+    jobs.retain(|job| job.source.iter().chain([&job.target]).any(|name| lost_nodes.contains(name)));
+    let mut threats = Vec::new();
+    for member in online.iter().filter(|name| !lost_nodes.contains(name)) {
+        let guests: Vec<u32> = observe::guests(node, member)?.into_iter().collect();
+        if jobs.iter().any(|job| guests.contains(&job.vmid)) {
+            threats.extend(
+                zfs_transfers::threats_to(node, member, &guests)
+                    .unwrap_or_else(|error| vec![format!("{error:#}")]),
+            );
+        }
+    }
+    Ok(threats)
 }
 
 fn is_intact(comparison: &Comparison) -> bool {

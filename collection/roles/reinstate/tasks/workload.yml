@@ -16,7 +16,9 @@
     version: "{{ __pve_reinstate_plan.ceph[__pve_name] }}"
     audit: "{{ pve_audit }}"
   when: __pve_name in __pve_reinstate_plan.ceph
-  any_errors_fatal: true
+  register: __pve_reinstate_ceph
+  # The guests, HA and the scheduler do not depend on this node's daemons. The last task fails instead.
+  ignore_errors: true # noqa: ignore-errors
 
 - name: Start the requested guests from their replicas
   sddc.pve.pve_failover:
@@ -42,11 +44,14 @@
     msg: "{{ __pve_started.msg | default('guests in a restored cluster stay stopped until you run sddc.pve.start') }}"
   when: __pve_guest_hold.root_keys is defined
 
-- name: Stop if a guest was not started from its replica
+- name: Stop if a Ceph daemon or a guest was not restored
   ansible.builtin.fail:
-    msg: >-
-      the nodes are members again, and their other guests were handled as shown above, but starting guests from their replicas
-      has failed: {{ __pve_reinstate_failover.msg }}
-  when: __pve_reinstate_failover is failed
+    # This string is double-quoted, because "\n" would not become a line break in a folded scalar.
+    msg: "the nodes are members again, and their guests were handled as shown above, but this part has failed and needs another run:\n\
+      {{ __pve_reinstate_failures | map(attribute='msg') | join('\n') }}"
+  vars:
+    __pve_reinstate_failures: >-
+      {{ (ansible_play_hosts | map('extract', hostvars, '__pve_reinstate_ceph') | list + [__pve_reinstate_failover]) | select('failed') | list }}
+  when: __pve_reinstate_failures | length > 0
   run_once: true
   any_errors_fatal: true

@@ -10,7 +10,7 @@ use anyhow::Context;
 use formats::guest_config::{self, GuestConfig};
 use formats::guest_file::GuestFile;
 pub use formats::guest_file::Kind;
-use host::{Cmd, Deadline, FileMode, Node, Output, Progress};
+use host::{Cmd, Deadline, Node, Output, Progress};
 
 /// How long listing the guests is retried. `pct list` fails entirely while any one container is starting or stopping
 /// (`PVE/LXC/Command.pm`).
@@ -49,7 +49,7 @@ pub fn disable_on_boot(node: &Node, kind: Kind, vmid: u32) -> anyhow::Result<()>
     let bytes = node.pmxcfs().read_bytes(&path)?.with_context(|| format!("{path} no longer exists"))?;
     let mut file = GuestFile::from_bytes(kind, &bytes);
     file.current_mut().set("onboot", "0");
-    node.write(&path, &file.to_bytes(), FileMode::Private).map(drop)
+    super::pmxcfs::rewrite_keeping_age(node, &path, &file.to_bytes())
 }
 
 /// Lists the virtual machines on this node that are paused, with their memory allocated and their CPUs halted. `qm

@@ -90,6 +90,11 @@ pub fn set_maintenance(node: &Node, name: &str, is_enabled: bool, timeout: Durat
     Ok(())
 }
 
+/// Requests the migration of a resource. A container is restarted on the target.
+pub fn migrate(node: &Node, sid: &str, target: &str, timeout: Duration) -> anyhow::Result<()> {
+    node.run_ok(&Cmd::new("ha-manager", ["migrate", sid, target], timeout)).map(drop)
+}
+
 /// Changes the configuration of a resource, with options such as `["--state", "stopped"]`.
 pub fn set(node: &Node, sid: &str, options: &[&str], timeout: Duration) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new("ha-manager", [&["set", sid], options].concat(), timeout)).map(drop)

@@ -47,4 +47,5 @@ pub mod time_sync;
 pub mod upgrade_checklist;
 pub mod zfs;
 pub mod zfs_encryption;
+pub mod zfs_transfers;
 pub mod zpool;

@@ -1,5 +1,5 @@
 //! Reads the pmxcfs status files `.members` and `.vmlist`. An unknown state is reported as an error, never as "no
-//! members" or "no guests".
+//! members" or "no guests". Also rewrites files whose age matters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use formats::facts::Guest;
 use formats::pmxcfs::{Members, guests_by_node};
 use host::deadline::Expired;
 use host::pmxcfs::{MEMBERS, Unavailable};
-use host::{Deadline, Node, Progress};
+use host::{Deadline, FileMode, Node, Progress};
 
 const VMLIST: &str = "/etc/pve/.vmlist";
 /// How long to wait for pmxcfs to connect to a running corosync, which it does right after mounting /etc/pve.
@@ -47,4 +47,14 @@ pub fn guests(node: &Node) -> anyhow::Result<BTreeMap<String, Vec<Guest>>> {
         return Ok(BTreeMap::new());
     };
     guests_by_node(&text)
+}
+
+/// Rewrites a file without making it look recent. The failover takes the age of a guest's configuration and of the jobs as
+/// proof that a replica is that guest's, and holding a guest or a job back says nothing against that. The time advances by
+/// one second, so that backup tools notice the change.
+pub fn rewrite_keeping_age(node: &Node, path: &str, content: &[u8]) -> anyhow::Result<()> {
+    let modified = node.files().metadata(path).with_context(|| format!("cannot read {path}"))?.modified;
+    node.write(path, content, FileMode::Private)?;
+    let time = modified + Duration::from_secs(1);
+    node.files().set_modified(path, time).with_context(|| format!("cannot set the time of {path}"))
 }

@@ -8,6 +8,7 @@ use host::Node;
 use observe::replicas::{self, Replica};
 use tools::guests::{self, Kind};
 use tools::zfs::{self, Dataset};
+use tools::zfs_transfers;
 
 /// Warnings by job ID.
 type Notes = BTreeMap<String, String>;
@@ -15,15 +16,18 @@ type Notes = BTreeMap<String, String>;
 /// The ID, description and remedy of the replication check.
 pub(super) const CHECK: Check = Check::error(
     "replication-fresh",
-    "No enabled replication job is failing, or has missed two runs. A first run, a brief outage of the target, and a \
+    "No enabled replication job is failing, has missed two runs, or still writes to a recovered guest. A first run, a brief outage of the target, and a \
      replica that a report does not find on the target cause only a warning. Runs only for alerts and with the \
      option C(backups), which C(sddc.pve.check) sets.",
     "Read the job's log in the guest's *Replication* panel, fix the cause, and click *Schedule now*.",
     (),
 );
 
-/// Runs the check. Returns `None` if no guest on this node has a replication job.
+/// Runs the check. Returns `None` if no guest on this node has a replication job, and nothing is left of an earlier one.
 pub(super) fn run(node: &Node, own_name: &str, asks_targets: bool) -> Option<anyhow::Result<Finding>> {
+    if let Some(finding) = interrupted_runs(node, own_name).transpose() {
+        return Some(finding);
+    }
     let check = |mut local_jobs: Vec<Replica>| {
         let notes =
             if asks_targets { compare_with_targets(node, own_name, &mut local_jobs)? } else { Notes::new() };
@@ -33,6 +37,19 @@ pub(super) fn run(node: &Node, own_name: &str, asks_targets: bool) -> Option<any
         Ok(local_jobs) if local_jobs.is_empty() => None,
         local_jobs => Some(local_jobs.and_then(check)),
     }
+}
+
+/// Reports the runs that this node was receiving when it took their guests over. Their jobs may be gone by now.
+fn interrupted_runs(node: &Node, own_name: &str) -> anyhow::Result<Option<Finding>> {
+    let guests: Vec<u32> = observe::guests(node, own_name)?.into_iter().collect();
+    if guests.is_empty()
+        || !observe::storage_list(node)?.used_by(own_name).any(|storage| storage.zfs_pool().is_some())
+    {
+        return Ok(None);
+    }
+    let threats = zfs_transfers::threats_to(node, own_name, &guests)?;
+    let hint = "do not end those processes in another order or with another signal";
+    (!threats.is_empty()).then(|| Finding::failed(threats.join("; "), hint)).transpose()
 }
 
 /// Replaces the time of each job's last success with that of the snapshots on its target, if they are older. The job's
@@ -133,6 +150,20 @@ mod tests {
             let finding = Selection::default().evaluate(&CHECK, run(&fake.node(), "pve1", false).unwrap());
             assert!(finding.is_fatal() == is_fatal && finding.finding.contains(expected_text), "{finding:?}");
         }
+    }
+
+    #[test]
+    fn a_run_that_is_still_being_received_for_a_guest_of_this_node_is_an_error() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n");
+        let import =
+            "71 1 perl /usr/sbin/pvesm import tank:vm-100-disk-0 zfs - -snapshot __replicate_100-1_17__\n";
+        fake.answer("ps -eww -o pid=,ppid=,args=", 0, import);
+        fake.machine().put_guest(101, "qemu", "pve1", "");
+        assert!(run(&fake.node(), "pve1", false).is_none());
+        fake.machine().put_guest(100, "qemu", "pve1", "");
+        let finding = Selection::default().evaluate(&CHECK, run(&fake.node(), "pve1", false).unwrap());
+        assert!(finding.is_fatal() && finding.finding.contains("\"kill -9 71\""), "{finding:?}");
     }
 
     #[test]

@@ -33,24 +33,32 @@ pub const RELEASE_PRECHECK: &str = "release-forecast";
 /// States in which an HA resource does not occupy its node (PVE/HA/Usage.pm, `get_used_service_nodes`).
 const INACTIVE_STATES: [&str; 4] = ["stopped", "disabled", "ignored", "request_start"];
 
-/// Returns the possible target nodes of a guest, best first, or the reasons why there are none. For an HA guest, HA may
-/// select any of them.
+/// The nodes to which a guest can move.
+pub(super) struct Targets<'a> {
+    /// The nodes, best first.
+    pub(super) nodes: Vec<&'a str>,
+    /// Whether the choice among them is left to HA's maintenance mode.
+    pub(super) is_left_to_ha: bool,
+}
+
+/// Returns the possible target nodes of a guest, or the reasons why there are none.
 pub(super) fn target_nodes<'a>(
     candidate: &Candidate<'_>,
     rules: &RuleIndex<'_>,
     request: &Request,
     other_nodes: &[&'a str],
     budget: &Budget,
-) -> Result<Vec<&'a str>, Vec<String>> {
+) -> Result<Targets<'a>, Vec<String>> {
     let mut reasons = candidate.obstacles();
     reasons.extend(unknown_settings(candidate).filter(|_| !request.is_ignored(UNKNOWN_SETTINGS)));
     let targets = match candidate.facts.is_managed(candidate.guest) {
         true => ha_targets(candidate, rules, request, other_nodes, budget),
         false => unmanaged_targets(candidate, request, other_nodes, budget)
+            .map(|nodes| Targets { nodes, is_left_to_ha: false })
             .map_err(|reasons| [unusable_replicas(candidate, other_nodes), reasons].concat()),
     };
     match targets {
-        Ok(nodes) if reasons.is_empty() => Ok(nodes),
+        Ok(targets) if reasons.is_empty() => Ok(targets),
         targets => Err([reasons, targets.err().unwrap_or_default()].concat()),
     }
 }
@@ -193,14 +201,15 @@ fn unmanaged_targets<'a>(
 
 /// Returns the nodes that HA may select for a guest, provided that all of them are suitable. HA does not check this
 /// itself: it keeps sending a guest to a node that cannot run it, and a container is down in the meantime
-/// (PVE/HA/Manager.pm, `select_service_node`).
+/// (PVE/HA/Manager.pm, `select_service_node`). If one of them has an unhealthy pool, the guest is sent to another node
+/// beforehand, provided that HA would leave it there and that no other guest is affected.
 fn ha_targets<'a>(
     candidate: &Candidate<'_>,
     rules: &RuleIndex<'_>,
     request: &Request,
     other_nodes: &[&'a str],
     budget: &Budget,
-) -> Result<Vec<&'a str>, Vec<String>> {
+) -> Result<Targets<'a>, Vec<String>> {
     let (facts, sid) = (candidate.facts, candidate.guest.sid());
     let (mut nodes, mut reasons) = (ha_candidates(facts, rules, &sid, other_nodes), Vec::new());
     budget.sort(&mut nodes, &candidate.guest.config);
@@ -231,32 +240,47 @@ fn ha_targets<'a>(
              permanently: add a replication job to {name}, or exclude that node with a strict rule in pve_ha_rules"
         )
     });
-    let rejection = nodes.iter().find_map(|name| {
-        let reason = rejection_reason(candidate, request, budget, name, true)?;
-        let is_only_reason = reasons.is_empty() && candidate.obstacles().is_empty();
-        let detour =
-            way_around(candidate, rules, request, other_nodes, budget, name).filter(|_| is_only_reason);
-        Some(match detour {
-            Some(detour) => format!("HA may move it to {name}: {detour}. Otherwise, {reason}"),
-            None => reason,
-        })
-    });
-    reasons.extend(broken_replication.or(rejection));
-    if reasons.is_empty() { Ok(nodes) } else { Err(reasons) }
+    reasons.extend(broken_replication);
+    let rejection = nodes
+        .iter()
+        .find_map(|name| Some((*name, rejection_reason(candidate, request, budget, name, true)?)));
+    let Some((rejected, reason)) = rejection.filter(|_| unreplicated_target.is_none()) else {
+        return if reasons.is_empty() { Ok(Targets { nodes, is_left_to_ha: true }) } else { Err(reasons) };
+    };
+    let is_only_reason = reasons.is_empty() && candidate.obstacles().is_empty();
+    let suitable = suitable_nodes(candidate, rules, request, other_nodes, budget);
+    let Some(best) = suitable.first().filter(|_| is_only_reason) else {
+        return Err([reasons, vec![reason]].concat());
+    };
+    // HA moves a guest back from a node with a lower priority.
+    let preferred = rules.candidate_nodes(&sid, &[other_nodes, &[facts.own_name.as_str()]].concat());
+    let is_independent = rules.colocated(&sid).len() == 1 && separated_from(&facts.rules, &sid).is_empty();
+    let detour = match suitable.iter().find(|name| preferred.contains(name)) {
+        Some(name) if is_independent && candidate.unhealthy_pool(rejected).is_some() => {
+            return Ok(Targets { nodes: vec![name], is_left_to_ha: false });
+        }
+        Some(name) => format!(
+            "to use {name} instead, run \"ha-manager migrate {sid} {name}\", and run this again once the guest is there"
+        ),
+        None => format!(
+            "to use {best} instead, {}",
+            raise_priority(rules, &sid, best, rejected, facts.has_ha_groups)
+        ),
+    };
+    Err(vec![format!("HA may move it to {rejected}: {detour}. Otherwise, {reason}")])
 }
 
-/// Tells the user how to send an HA guest to a suitable node instead of the `rejected` one, if there is such a node.
-fn way_around(
+/// Returns the nodes on which an HA guest can and may run, best first.
+fn suitable_nodes<'a>(
     candidate: &Candidate<'_>,
     rules: &RuleIndex<'_>,
     request: &Request,
-    other_nodes: &[&str],
+    other_nodes: &[&'a str],
     budget: &Budget,
-    rejected: &str,
-) -> Option<String> {
-    let (facts, sid) = (candidate.facts, candidate.guest.sid());
+) -> Vec<&'a str> {
+    let sid = candidate.guest.sid();
     let is_suitable = |name: &&str| {
-        !ha_candidates(facts, rules, &sid, &[name]).is_empty()
+        !ha_candidates(candidate.facts, rules, &sid, &[name]).is_empty()
             && candidate.missing_on(name).is_empty()
             && candidate.replication_allows(name)
             && rejection_reason(candidate, request, budget, name, true).is_none()
@@ -265,17 +289,24 @@ fn way_around(
     };
     let mut suitable: Vec<&str> = other_nodes.iter().copied().filter(is_suitable).collect();
     budget.sort(&mut suitable, &candidate.guest.config);
-    // HA moves a guest back from a node with a lower priority.
-    let preferred = rules.candidate_nodes(&sid, &[other_nodes, &[facts.own_name.as_str()]].concat());
-    Some(match suitable.iter().find(|name| preferred.contains(name)) {
-        Some(name) => format!(
-            "to use {name} instead, run \"ha-manager migrate {sid} {name}\", and run this again once the guest is there"
-        ),
-        None => format!(
-            "to use {0} instead, give {0} a higher priority than {rejected} in the guest's HA rule",
-            suitable.first()?
-        ),
-    })
+    suitable
+}
+
+/// Says how to make a node one of those that the guest's rule prefers most. A higher priority than theirs would move all
+/// guests of the rule there.
+fn raise_priority(rules: &RuleIndex<'_>, sid: &str, name: &str, rejected: &str, has_groups: bool) -> String {
+    let rule = rules.node_affinity_rules(&rules.colocated(sid)).first().copied();
+    let Some(rule) = rule.filter(|rule| !rule.is_negative() && !has_groups) else {
+        return format!("make the guest's HA rule or group prefer {name} to {rejected}");
+    };
+    let mut nodes = rule.nodes();
+    nodes.insert(name, nodes.values().copied().max().unwrap_or_default());
+    let nodes: Vec<String> = nodes.iter().map(|(name, priority)| format!("{name}:{priority}")).collect();
+    format!(
+        "run \"ha-manager rules set node-affinity {} --nodes {}\", run this again, and restore the rule after the maintenance",
+        rule.id,
+        nodes.join(",")
+    )
 }
 
 /// Returns the nodes from which HA selects a target while this node is out of service.

@@ -9,7 +9,7 @@ use operation::Run;
 use serde_json::{Value, json};
 use tools::{ceph, ha_manager, lrm};
 
-use super::inspect::{has_ha, running_guests, split_by_ha};
+use super::inspect::{has_ha, is_managed, running_guests, split_by_ha};
 use super::migration::{IncompatibleCpu, migrate};
 use super::power::{is_running, shut_down_all};
 use super::{MovedGuest, POLL_INTERVAL, Record, Request, TOOL_TIMEOUT, busy};
@@ -36,6 +36,12 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
     // The HA guests are shut down first, because in maintenance mode HA migrates every running guest, whether or not
     // the guest can run elsewhere.
     shut_down_all(run, own_name, &managed)?;
+    // These guests must have left before maintenance mode lets HA choose their targets.
+    for guest in &request.moves {
+        if is_managed(run.node, guest)? {
+            migrate(run, request, guest, &guest.to)?;
+        }
+    }
     // Maintenance mode is enabled before the unmanaged guests move, so that HA does not place guests on this node in
     // the meantime.
     if has_ha(run.node)? {

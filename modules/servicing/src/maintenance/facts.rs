@@ -56,6 +56,8 @@ pub struct Facts {
     pub ha: Option<Status>,
     /// HA rules.
     pub rules: Vec<Section>,
+    /// Whether some of the rules are in fact HA groups.
+    pub has_ha_groups: bool,
     /// The resources that each node provides to guests.
     pub capabilities: NodeCapabilities,
     /// Why the cloud-init drive of a VM cannot be copied to a node, by guest ID and node name.

@@ -98,6 +98,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         Action::MigrateBack { to } => name == to,
         Action::Return { .. } => false,
     });
+    let ha_config = ha::Config::read(node)?;
     Ok(Facts {
         leftover_drives: leftover_drives::find(node, &local_guests, &capabilities, &targets),
         guests: local_guests,
@@ -106,7 +107,8 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
-        rules: ha::Config::read(node)?.placement(),
+        rules: ha_config.placement(),
+        has_ha_groups: !ha_config.groups.is_empty(),
         capabilities,
         tasks: tasks::running(node)?,
         controller: Controller::detect(node)?,
@@ -167,6 +169,13 @@ pub(super) fn is_on_node(node: &Node, name: &str, vmid: u32) -> anyhow::Result<b
 pub(super) fn has_ha(node: &Node) -> anyhow::Result<bool> {
     let has_resources = node.pmxcfs().read(RESOURCES)?.is_some_and(|text| !text.trim().is_empty());
     Ok(has_resources || lrm::ManagerStatus::read(node)?.has_node_in_maintenance())
+}
+
+/// Returns whether the guest is an HA resource, which only HA can migrate.
+pub(super) fn is_managed(node: &Node, guest: &MovedGuest) -> anyhow::Result<bool> {
+    let sid = guest.kind.sid(guest.vmid);
+    let is_resource = ha::Config::read(node)?.resources.iter().any(|resource| resource.sid() == sid);
+    Ok(is_resource && ha_manager::status(node, TOOL_TIMEOUT)?.manages(&sid))
 }
 
 /// Splits guests into those that HA manages and the rest.

@@ -9,10 +9,10 @@ use observe::replicas;
 use operation::Run;
 use tools::guests::{self, Kind, MigrationOptions};
 
-use super::inspect::is_on_node;
+use super::inspect::{is_managed, is_on_node};
 use super::power::{SHUTDOWN_TIMEOUT, start};
 use super::record::{MovedGuest, StoppedGuest};
-use super::{POLL_INTERVAL, Request, busy};
+use super::{POLL_INTERVAL, Request, busy, ha_migration};
 
 /// Error for a migration in which QEMU exited immediately on the target because of missing CPU features. The VM keeps
 /// running on the source node.
@@ -28,6 +28,7 @@ pub(super) fn migrate(
     guest: &MovedGuest,
     to: &str,
 ) -> anyhow::Result<()> {
+    let is_managed = is_managed(run.node, guest)?;
     let (own_name, guest) = (&request.own, StoppedGuest { vmid: guest.vmid, kind: guest.kind });
     run.step(&format!("migrate {} to {to}", guest.display_name()), |run| {
         if !is_on_node(run.node, own_name, guest.vmid)? {
@@ -38,6 +39,9 @@ pub(super) fn migrate(
             "timed out, and the guest is still running on {own_name}: run again to continue"
         );
         run.with_deadline_suspended(|run, timeout| {
+            if is_managed {
+                return ha_migration::migrate(run.node, own_name, &guest, to, timeout);
+            }
             let started_at = run.node.monotonic();
             let output = migrate_with_retry(run.node, request, &guest, to, timeout)?;
             verify_migration(

@@ -11,6 +11,7 @@ mod destination;
 mod evacuation;
 mod facts;
 mod forecast;
+mod ha_migration;
 pub mod idle;
 mod inspect;
 mod leftover_drives;

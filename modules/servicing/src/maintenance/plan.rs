@@ -8,7 +8,7 @@ use formats::ha_config::RuleIndex;
 use tools::guests::Kind;
 
 use super::budget::Budget;
-use super::destination::{MEMORY_FORECAST, target_nodes};
+use super::destination::{MEMORY_FORECAST, Targets, target_nodes};
 use super::facts::{Facts, Guest};
 use super::obstacles::Candidate;
 use super::record::{MovedGuest, StoppedGuest};
@@ -60,8 +60,8 @@ pub fn plan(facts: &Facts, request: &Request) -> Result<Plan, Vec<Finding>> {
     for guest in guests {
         let candidate = Candidate::new(facts, guest);
         let finding = match target_nodes(&candidate, &rules, request, &other_nodes, &budget) {
-            Ok(nodes) => plan
-                .add_move(&candidate, &nodes, &mut budget)
+            Ok(targets) => plan
+                .add_move(&candidate, &targets, &mut budget)
                 .filter(|_| !request.is_ignored(MEMORY_FORECAST)),
             Err(mut reasons) => {
                 reasons.extend(excluded_targets(&candidate, &rules, request, &other_nodes, &budget));
@@ -112,15 +112,14 @@ impl Plan {
     pub(super) fn add_move(
         &mut self,
         candidate: &Candidate<'_>,
-        nodes: &[&str],
+        Targets { nodes, is_left_to_ha }: &Targets<'_>,
         budget: &mut Budget,
     ) -> Option<Finding> {
-        let (guest, guest_name, is_managed) =
-            (candidate.guest, candidate.guest.display_name(), candidate.facts.is_managed(candidate.guest));
+        let (guest, guest_name) = (candidate.guest, candidate.guest.display_name());
         let (to, fallbacks) = nodes.split_first()?;
-        let shortfall = budget.memory_shortfall(to, &guest.config).filter(|_| is_managed);
+        let shortfall = budget.memory_shortfall(to, &guest.config).filter(|_| *is_left_to_ha);
         budget.reserve_memory(to, &guest.config);
-        for node in if is_managed { nodes } else { &nodes[..1] } {
+        for node in if *is_left_to_ha { &nodes[..] } else { &nodes[..1] } {
             budget.reserve_space(node, &candidate.copy_sizes_for(node));
             let snippets =
                 candidate.facts.capabilities.missing_snippets(candidate.hosted_guest(), node).join(", ");
@@ -130,7 +129,7 @@ impl Plan {
                 ));
             }
         }
-        if is_managed {
+        if *is_left_to_ha {
             self.managed.push(guest.sid());
             self.report.push(format!("{guest_name} is moved by HA"));
         } else {

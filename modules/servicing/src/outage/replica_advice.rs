@@ -11,12 +11,13 @@ use crate::maintenance::StoppedGuest;
 const MANUAL: &str = "See \"Replicated guests\" in the collection's docs/restore.md";
 
 /// Returns the warnings about a guest whose copies were compared. `safe_jobs` are the jobs that may be enabled once the
-/// guest is on the node with the newest copy.
+/// guest is on the node with the newest copy. `can_fail_over` is whether `reinstate` can start the guest from a replica.
 pub(super) fn after_comparison(
     guest: &StoppedGuest,
     own_name: &str,
     comparison: &Comparison,
     safe_jobs: &[String],
+    can_fail_over: bool,
 ) -> Vec<String> {
     let name = guest.display_name();
     let held = format!("{name} on {own_name} stays stopped (onboot: 0) and its replication stays disabled");
@@ -37,6 +38,9 @@ pub(super) fn after_comparison(
                 reason.as_ref()?
             ))
         })),
+        Verdict::NewestOn(target) if can_fail_over => {
+            vec![format!("{held}: {target} has a newer copy of its disks. To use that copy, {}", fail_over(guest))]
+        }
         Verdict::NewestOn(target) => {
             let enable: String = safe_jobs.iter().map(|id| format!(", then \"pvesr enable {id}\"")).collect();
             vec![format!(
@@ -46,7 +50,8 @@ pub(super) fn after_comparison(
             )]
         }
         Verdict::Ambiguous(reason) => {
-            vec![format!("{held}, because it is unknown which copy of its disks is the newest: {reason}. {MANUAL}")]
+            let choice = if can_fail_over { format!(". To choose a replica, {}", fail_over(guest)) } else { String::new() };
+            vec![format!("{held}, because it is unknown which copy of its disks is the newest: {reason}{choice}. {MANUAL}")]
         }
     }
 }
@@ -88,12 +93,13 @@ pub(super) fn for_missing_disk(
     if let Some(replica @ (target, _)) = newest {
         // HA accepts a moved configuration only while the resource is stopped (PVE/HA/Manager.pm,
         // `next_state_stopped`).
-        let skip = if is_managed { "skip the guest with pve_start_skip, " } else { "" };
-        let is_complete =
-            comparison.unreplicated_disks.is_empty() && !comparison.incomplete.contains_key(target);
-        let action = match is_complete && !is_managed {
-            true => format!("run sddc.pve.reinstate again with -e pve_failover_guests={}", guest.vmid),
-            false => format!("{skip}{} and start the guest there", move_to(guest, own_name, target)),
+        let action = if is_managed {
+            format!(
+                "skip the guest with pve_start_skip, {} and start the guest there",
+                move_to(guest, own_name, target)
+            )
+        } else {
+            fail_over(guest)
         };
         return format!(". {}. To use it, {action}{}. {keep}", describe(replica), unreplicated(comparison));
     }
@@ -103,9 +109,19 @@ pub(super) fn for_missing_disk(
     };
     let Some(reason) = reason else { return String::new() };
     let replicas = String::from_iter(comparison.replicas.iter().map(|replica| describe(replica) + ". "));
+    let choice = if is_managed || replicas.is_empty() {
+        String::new()
+    } else {
+        format!(". If the disks on {own_name} are lost, {}", fail_over(guest))
+    };
     format!(
-        ". {replicas}It is unknown which copy of the guest's disks is the newest: {reason}. {keep}. {MANUAL}"
+        ". {replicas}It is unknown which copy of the guest's disks is the newest: {reason}{choice}. {keep}. {MANUAL}"
     )
+}
+
+/// The failover checks all that the guest needs, and explains what is wrong with each replica.
+fn fail_over(guest: &StoppedGuest) -> String {
+    format!("run sddc.pve.reinstate again with -e pve_failover_guests={}", guest.vmid)
 }
 
 fn move_to(guest: &StoppedGuest, own_name: &str, target: &str) -> String {

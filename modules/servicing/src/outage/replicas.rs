@@ -33,8 +33,6 @@ pub struct Comparison {
     pub jobs: Vec<(Job, Option<String>)>,
     /// The other nodes that have a replica, each with the time of its oldest disk.
     pub replicas: BTreeMap<String, u64>,
-    /// The other nodes that lack a disk of the guest, each with the name of its dataset.
-    pub incomplete: BTreeMap<String, String>,
     /// The keys of the local disks that no job replicates.
     pub unreplicated_disks: Vec<String>,
     /// Whether the disks on this node were replicated, although the guest has no job.
@@ -130,15 +128,7 @@ impl Subject<'_> {
         let unreplicated = self.config.volumes.iter().filter(is_unreplicated);
         let replicas =
             others.iter().filter_map(|(name, disks)| Some(((*name).to_owned(), replicated_at(disks)?)));
-        let incomplete = others.iter().filter_map(|(name, disks)| {
-            let mut needed = self.config.volumes.iter().filter_map(|volume| self.dataset_of(volume));
-            // A dataset without a snapshot is still being received.
-            let missing = needed
-                .find(|name| disks.get(name.as_str()).is_none_or(|disk| disk.replicated_at().is_none()))?;
-            Some(((*name).to_owned(), missing))
-        });
         Comparison {
-            incomplete: incomplete.collect(),
             verdict: match &own_disks {
                 Ok(own_disks) => self.verdict(own_disks, &others, unknown),
                 Err(_) => Verdict::NoneNewer,

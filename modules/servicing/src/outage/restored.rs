@@ -155,7 +155,7 @@ fn edit_section(
     let mut file =
         SectionFile::from_bytes(Dialect::of(path), &node.pmxcfs().read_bytes(path)?.unwrap_or_default());
     change(file.get_mut(id).with_context(|| format!("{path} has no entry {id}: run the playbook again"))?);
-    node.write(path, &file.to_bytes(), FileMode::Private).map(drop)
+    tools::pmxcfs::rewrite_keeping_age(node, path, &file.to_bytes())
 }
 
 /// Moves the held files back into place, keeping anything that has been configured since the restore.

@@ -121,6 +121,7 @@ impl Selection {
         let held_jobs = node.pmxcfs().list(HELD_REPLICATION)?;
         let is_wanted = |job: &Job| held_jobs.contains(&job.id) || (job.is_enabled && !is_restored);
         let storages = observe::storage_list(node)?;
+        let managed = resources::managed_guests(node)?;
         let mut inspector = Inspector::new(node, own_name, &storages);
         for guest in guests {
             let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };
@@ -141,7 +142,14 @@ impl Selection {
                 self.jobs
                     .push((job.clone(), (is_wanted(job) && may_run != job.is_enabled).then_some(may_run)));
             }
-            self.notes.extend(replica_advice::after_comparison(guest, own_name, &comparison, &safe_jobs));
+            let can_fail_over = !is_restored && !managed.contains(&guest.vmid);
+            self.notes.extend(replica_advice::after_comparison(
+                guest,
+                own_name,
+                &comparison,
+                &safe_jobs,
+                can_fail_over,
+            ));
             self.notes.extend(objections);
             self.outdated.extend((!is_current).then(|| guest.clone()));
         }

@@ -8,10 +8,10 @@ use ha::eligibility::{HostedGuest, NodeCapabilities};
 use servicing::maintenance::StoppedGuest;
 use servicing::outage::replicas::Comparison;
 use tools::zfs::{self, Datasets};
+use tools::zfs_transfers::Transfer;
 
 use super::leftovers::{self, Copies};
 use super::runs::{self, Disk};
-use super::transfers::Transfer;
 
 /// What the remaining members know about a guest of the lost node. Times are Unix times.
 pub(super) struct Evidence<'a> {
@@ -224,9 +224,9 @@ impl Evidence<'_> {
                 "First run \"pvesr disable {id}\", or that job would then delete the disk on {other}"
             ));
         }
-        for Transfer { volume, pids } in self.transfers.get(node).into_iter().flatten() {
+        for transfer @ Transfer { volume, .. } in self.transfers.get(node).into_iter().flatten() {
             if let Some(dataset) = copy.keys().find(|dataset| dataset.ends_with(&format!("/{volume}"))) {
-                let pids = pids.join(" ");
+                let pids = transfer.pids();
                 obstacles.push(format!(
                     "An interrupted run is still receiving {dataset}, and would later roll it back: run \"kill {pids}\" on \
                      {node}, and try again"

@@ -17,7 +17,8 @@ use observe::gather::gather;
 use tools::names;
 
 use crate::checks::{CHECKS, CLUSTER_CHECKS, REPLICATION_CHECK, Subject};
-use crate::{Config, DesiredConfig, Plan, eligibility, first_copy, recoverable, replication};
+use crate::replication::FirstCopy;
+use crate::{Config, DesiredConfig, Plan, eligibility, partial, recoverable, replication};
 use spec::{Args, Output, Resume};
 
 /// The module's specification and entry point.
@@ -123,11 +124,40 @@ fn apply(
     if !plan.steps.is_empty() && !plan.extends_ha() {
         configure_ha(node, args, desired, plan, resume, steps)?;
     }
-    let progress = replicate(node, args, replication, resume, steps)?;
+    let progress = replicate(node, args, &replication.copies, resume, steps)?;
+    if progress.is_none() && !resume.waiting.failures.is_empty() {
+        bail!("{}", configure_other_guests(node, args, desired, resume, steps)?);
+    }
     if progress.is_none() && plan.extends_ha() {
         configure_ha(node, args, desired, plan, resume, steps)?;
     }
     Ok(progress)
+}
+
+/// Makes the changes that do not depend on a failed replication. Returns the failures and what was left out.
+fn configure_other_guests(
+    node: &Node,
+    args: &Args,
+    desired: &DesiredConfig,
+    resume: &mut Resume,
+    steps: &mut Steps,
+) -> anyhow::Result<String> {
+    let failures = &resume.waiting.failures;
+    let reasons: BTreeSet<String> = failures.values().cloned().collect();
+    let mut lines: Vec<String> = reasons.into_iter().collect();
+    let current = Config::read(node)?;
+    let safe = partial::without(&current, desired, &failures.keys().cloned().collect());
+    let plan = crate::plan(&current, &safe);
+    if !plan.steps.is_empty()
+        && let Err(error) = configure_ha(node, args, &safe, &plan, resume, steps)
+    {
+        lines.push(format!("{error:#}"));
+    }
+    let left_out = ha_changes(&crate::plan(&Config::read(node)?, desired));
+    if !left_out.is_empty() {
+        lines.push(format!("these changes were therefore left out: {}", left_out.join("; ")));
+    }
+    Ok(lines.join("\n"))
 }
 
 fn configure_ha(
@@ -154,27 +184,32 @@ fn configure_ha(
 fn replicate(
     node: &Node,
     args: &Args,
-    plan: &replication::Plan,
+    copies: &[FirstCopy],
     resume: &mut Resume,
     steps: &mut Steps,
 ) -> anyhow::Result<Option<String>> {
-    if plan.copies.is_empty() {
+    let is_wanted = |copy: &&FirstCopy| !resume.waiting.failures.contains_key(&copy.sid);
+    let copies: Vec<FirstCopy> = copies.iter().filter(is_wanted).cloned().collect();
+    if copies.is_empty() {
         return Ok(None);
     }
     let timeout = Duration::from_secs(args.timeout);
-    if args.resume.is_none() || plan.copies.iter().any(|copy| copy.is_new) {
-        let changes = Vec::from_iter(plan.copies.iter().map(|copy| copy.description.clone()));
-        let result = audited(node, args, "set up replication", &changes, steps, || {
-            resume.postponed = first_copy::retry_failed(node, &plan.copies)?;
-            plan.add_jobs(node, args.replication_rate, Deadline::after(node, timeout))
-        });
-        let added = plan.added_jobs(node);
-        resume.done.extend(added.iter().flatten().map(|id| format!("add replication job {id}")));
-        result.and(added.map(drop))?;
+    if args.resume.is_none() || copies.iter().any(|copy| copy.is_new) {
+        args.audit.ensure_writable(node)?;
+        resume.waiting.retry_failed(node, &copies)?;
+        let deadline = Deadline::after(node, timeout);
+        for copy in copies.iter().filter(|copy| copy.is_new) {
+            let add_job = || copy.add_job(node, args.replication_rate, deadline);
+            let change = std::slice::from_ref(&copy.description);
+            match audited(node, args, "set up replication", change, steps, add_job) {
+                Ok(()) => resume.done.push(format!("add replication job {}", copy.job.id)),
+                Err(error) => resume.waiting.give_up(&copy.sid, format!("{error:#}")),
+            }
+        }
     }
     let interim = args.interim.map(Duration::from_secs);
     steps.attempt(node, "wait for the first replication", || {
-        first_copy::wait(node, &plan.copies, &mut resume.postponed, &mut resume.progress, timeout, interim)
+        resume.waiting.wait(node, &copies, timeout, interim)
     })
 }
 

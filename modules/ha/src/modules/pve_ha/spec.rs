@@ -2,8 +2,6 @@
 
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
-use std::collections::BTreeSet;
-
 use ansible_module::{Kind, Opt, Options, Returns, SeeAlso, Spec};
 use formats::finding::Finding;
 use formats::ha_config::DesiredRule;
@@ -15,7 +13,7 @@ use module_support::steps::Timing;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::first_copy::Measurement;
+use crate::first_copy::Waiting;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -39,7 +37,8 @@ pub struct Args {
     pub shutdown_policy: Option<String>,
     /// Whether each HA guest on local ZFS gets a replication job to every node on which HA may start it. This includes
     /// resources that are not in O(resources). The module waits for the first copy before it changes the HA configuration.
-    /// Existing jobs keep their settings, and one that has failed is retried and waited for.
+    /// Existing jobs keep their settings, and one that has failed is retried and waited for. If a guest's copy fails, the
+    /// module makes the changes that do not depend on that guest, and then fails.
     #[option(default = false, version_added = "1.3.0")]
     pub replicate: bool,
     /// The schedule of new replication jobs, as a calendar event.
@@ -77,12 +76,10 @@ pub struct Args {
 pub struct Resume {
     /// The changes that the first call has planned.
     pub did: Vec<String>,
-    /// The progress so far.
-    pub progress: Measurement,
+    /// The progress and the failures so far.
+    pub waiting: Waiting,
     /// The changes that have been made, for the message of a failure.
     pub done: Vec<String>,
-    /// The failed jobs that could not be retried yet.
-    pub postponed: BTreeSet<String>,
 }
 
 /// The module's result.

@@ -31,10 +31,14 @@ fn a_guest_migrates_to_an_unhealthy_pool_only_if_the_check_is_ignored() {
 #[test]
 fn an_ha_guest_is_given_a_way_around_an_unhealthy_pool() {
     let prefer = |nodes: &str| format!("node-affinity: near\n\tresources vm:1\n\tnodes {nodes}\n");
+    let together = "resource-affinity: together\n\taffinity positive\n\tresources vm:1,vm:2\n";
     for (rules, degraded, expected) in [
-        (String::new(), &["pve2"][..], r#"to use pve1 instead, run "ha-manager migrate vm:1 pve1""#),
-        (prefer("pve3:2,pve2:1,pve1:1"), &["pve2"], "give pve1 a higher priority than pve2"),
-        (prefer("pve3:2,pve2:1"), &["pve2"], "give pve1 a higher priority than pve2"),
+        (String::new(), &["pve2"][..], "VM 1 migrates to pve1"),
+        (prefer("pve3:2,pve2:2,pve1:2"), &["pve2"], "VM 1 migrates to pve1"),
+        (together.to_owned(), &["pve2"], r#"to use pve1 instead, run "ha-manager migrate vm:1 pve1""#),
+        (prefer("pve3:2,pve2:1,pve1:1"), &["pve2"], "node-affinity near --nodes pve1:2,pve2:1,pve3:2\""),
+        (prefer("pve3:2,pve2:1"), &["pve2"], "node-affinity near --nodes pve1:2,pve2:1,pve3:2\""),
+        (prefer("pve1:2,pve2:1,pve3:2"), &["pve2"], "VM 1 is moved by HA"),
         (prefer("pve3:3,pve1:2,pve2:1"), &["pve2"], "VM 1 is moved by HA"),
         (String::new(), &["pve1", "pve2"], "cannot be migrated: on pve1, ZFS pool tank is DEGRADED"),
     ] {

@@ -148,8 +148,19 @@ fn a_reinstated_node_with_outdated_disks_neither_starts_nor_replicates_them() {
         put_disk_on_zfs(&fake);
         fake.write(REPLICATION, enabled);
         with_zfs(&fake, [REPLICA_DATASETS, replica, ""]);
+        let files = [VM_100, REPLICATION];
+        let long_ago = std::time::UNIX_EPOCH + Duration::from_secs(1000);
+        for path in files {
+            fake.node().files().set_modified(path, long_ago).unwrap();
+        }
         let warnings = start(&fake, &[])["warnings"].to_string();
-        assert_eq!(warnings.contains("pvesr enable 100-0"), is_outdated, "{warnings}");
+        assert_eq!(warnings.contains("-e pve_failover_guests=100"), is_outdated, "{warnings}");
+        // Otherwise, the failover would suspect that the replica belongs to an earlier guest.
+        for path in files {
+            assert!(
+                fake.node().files().metadata(path).unwrap().modified <= long_ago + Duration::from_secs(1)
+            );
+        }
         assert_eq!(running(&fake).is_empty(), is_outdated, "{warnings}");
         assert_eq!(fake.machine().read(REPLICATION), if is_outdated { DISABLED } else { enabled });
     }
@@ -185,10 +196,14 @@ fn reinstalled_node_points_to_the_newest_replica_of_a_lost_disk() {
     let later = format!("{REPLICA_DATASETS}tank/vm-100-disk-0@__replicate_100-1_1700000000__\t512\t4\n");
     for (own_listing, expected) in [
         ("tank\t9\t1\n", "pve3 has a replica from 2023-11-14"),
-        ("tank\t9\t1\n", "100.conf /etc/pve/nodes/pve3/qemu-server/"),
+        ("tank\t9\t1\n", "To use it, run sddc.pve.reinstate again with -e pve_failover_guests=100"),
         ("tank\t9\t1\n", "Replication does not cover scsi1"),
         ("", "pve3 has a replica from 2023-11-14"),
-        ("", "pool tank is not imported on pve1"),
+        // A pool that is not imported may have newer disks.
+        (
+            "",
+            "pool tank is not imported on pve1. If the disks on pve1 are lost, run sddc.pve.reinstate again with",
+        ),
     ] {
         let fake = member();
         fake.machine().guests.running.clear();
@@ -200,8 +215,6 @@ fn reinstalled_node_points_to_the_newest_replica_of_a_lost_disk() {
         with_zfs(&fake, [own_listing, REPLICA_DATASETS, &later]);
         let warnings = start(&fake, &[])["warnings"].to_string();
         assert!(warnings.contains(expected) && running(&fake).is_empty(), "{warnings}");
-        // A pool that is not imported may have newer disks.
-        assert_eq!(warnings.contains("mv /etc/pve"), !own_listing.is_empty(), "{warnings}");
     }
 }
 

@@ -40,6 +40,7 @@ fn fail_over(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> W
     let membership = MembershipState::query(node, &conf)?;
     let lost_nodes = comma_list::split(&args.nodes);
     let known = observe::known_node_names(node)?;
+    steps.warnings.extend(failover::threats_to_recovered_guests(node, &lost_nodes, &membership.online)?);
     let mut stranded = Vec::new();
     for lost in &lost_nodes {
         ensure!(args.during.is_some() || known.contains(lost), "the cluster has no node {lost:?}");

@@ -91,6 +91,23 @@ fn a_guest_that_has_moved_but_not_started_is_started_by_the_next_run() {
 }
 
 #[test]
+fn a_transfer_that_would_roll_back_a_recovered_guest_is_reported() {
+    let fake = cluster("replica", "replica");
+    fake.machine().put_guest(100, "qemu", "pve2", CONFIG);
+    fake.on(|_, cmd| {
+        let stdout = "61 1 perl /usr/sbin/pvesm import tank:vm-101-disk-0 zfs - -snapshot __replicate_101-0_17__\n\
+                      70 1 sshd-session: root@notty\n\
+                      71 70 perl /usr/sbin/pvesm import tank:vm-100-disk-0 zfs - -snapshot __replicate_100-1_17__\n\
+                      72 71 zfs recv -F -x encryption -- tank/vm-100-disk-0\n";
+        let output = Output { code: Some(0), stdout: stdout.to_owned(), stderr: String::new() };
+        cmd.line().contains("ps -eww").then_some(Ok(output))
+    });
+    let warnings = call(&fake, json!({}), true)["warnings"].clone();
+    assert_eq!(warnings.as_array().unwrap().len(), 1, "{warnings}");
+    assert!(warnings[0].as_str().unwrap().ends_with("run \"kill -9 71 70 72\" on pve2 now"), "{warnings}");
+}
+
+#[test]
 fn a_reinstalled_node_without_the_disks_gives_its_guest_away() {
     let fake = cluster("replica-written", "replica");
     fake.machine().online = None;

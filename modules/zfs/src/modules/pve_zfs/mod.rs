@@ -148,9 +148,12 @@ fn plan(
         (Action::Skip, _) => {}
         (_, State::Imported) => {
             notes.extend(import::predecessors(node, pool.name)?);
-            for (dataset, member) in args.encrypted.iter().flatten() {
-                notes.extend(encryption::before_join(node, pool, &action, dataset, member)?);
-            }
+            notes.extend(encryption::before_join(
+                node,
+                pool,
+                &action,
+                args.encrypted.clone().unwrap_or_default(),
+            )?);
         }
         (_, State::Present) => {
             let storages = observe::storage_list(node)?;

@@ -226,3 +226,43 @@ fn the_preview_says_why_a_failed_job_would_fail_again() {
         "{warnings}"
     );
 }
+
+#[test]
+fn a_guest_whose_copy_fails_keeps_no_other_guest_out_of_ha() {
+    let running = r#""pid":9,"last_try":7"#;
+    for (state, is_job_rejected, reason) in [
+        (r#""fail_count":2,"last_try":8"#, false, "replication job 100-0 to pve2 failed"),
+        (running, false, "no progress for 300 s"),
+        (SYNCED, true, "failed to add replication job 100-0"),
+    ] {
+        let fake = cluster("healthy", "healthy");
+        fake.machine().put_guest(102, "qemu", "pve1", "scsi0: tank:vm-102-disk-0\n");
+        fake.machine().put_guest(103, "qemu", "pve1", "");
+        fake.write(JOBS, "local: 102-0\n\ttarget pve2\n");
+        fake.on(move |_, cmd| {
+            let is_rejected = is_job_rejected && cmd.line().contains("--id 100-0");
+            is_rejected.then(|| Ok(Output { code: Some(255), ..Output::default() }))
+        });
+        let set_states = |other: &str| {
+            fake.write(
+                STATES,
+                format!(r#"{{"100":{{"local/pve2":{{{state}}}}},"102":{{"local/pve2":{{{other}}}}}}}"#),
+            );
+        };
+        let rule = json!({"name": "pair", "resources": ["vm:100", "vm:102"], "nodes": ["pve1", "pve2"], "strict": true});
+        let mut args = json!({"resources": ["vm:100", "vm:102", "vm:103"], "rules": [rule], "interim": 30});
+        set_states(running);
+        args["resume"] = replicate(&fake, args.clone(), false)["resume"].clone();
+        args["interim"] = Value::Null;
+        set_states(SYNCED);
+        let result = replicate(&fake, args, false);
+        let message = result["msg"].as_str().unwrap();
+        assert!(result.contains_key("failed") && message.contains(reason), "{message}");
+        assert!(message.contains("left out: add vm:100; set rule pair: vm:100, vm:102 on"), "{message}");
+        assert!(
+            message.ends_with("add vm:102; add vm:103; add rule pair: vm:102 on pve1, pve2 only"),
+            "{message}"
+        );
+        assert!(!is_managed(&fake));
+    }
+}

@@ -328,3 +328,26 @@ fn ha_does_not_time_out_while_its_migration_makes_progress() {
         assert!(result["msg"].as_str().unwrap().contains(expected), "{result:?}");
     }
 }
+
+#[test]
+fn ha_guest_that_was_sent_here_is_migrated_back_through_ha() {
+    for (dropped_requests, expected) in
+        [(0, "\"changed\":true"), (1, "\"changed\":true"), (2, "HA has not moved vm:102")]
+    {
+        let fake = member();
+        let record = json!({"is_back": true, "moved": [{"vmid": 102, "kind": tools::guests::Kind::Qemu, "to": "pve3"}]});
+        fake.write("/etc/pve/priv/sddc-pve/maintenance/pve2.json", record.to_string());
+        let mut dropped = 0..dropped_requests;
+        fake.on(move |machine, cmd| {
+            (cmd.line() == "ha-manager migrate vm:102 pve2").then_some(())?;
+            if dropped.next().is_none() {
+                machine.guests.managed.insert("vm:102".to_owned(), "pve2".to_owned());
+            }
+            Some(Ok(Output { code: Some(0), ..Output::default() }))
+        });
+        let result = call_with(&fake, json!({"node": "pve2", "state": "absent"}));
+        assert_eq!(result.contains_key("failed"), dropped_requests == 2, "{result:?}");
+        assert!(Value::from(result).to_string().contains(expected));
+        assert!(commands_starting_with(&fake, "qm migrate").is_empty());
+    }
+}

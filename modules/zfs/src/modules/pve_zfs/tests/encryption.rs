@@ -74,3 +74,18 @@ fn a_reinstalled_node_does_not_join_with_the_installers_plain_dataset() {
     fake::zfs::answer_properties(&fake, &[["pve1", "rpool/data", "encryption", "on"]]);
     assert_eq!(call(&fake, args, false)["refusals"], json!([]));
 }
+
+#[test]
+fn several_storages_on_the_pool_do_not_repeat_the_advice() {
+    let fake = member("tank");
+    fake.write(STORAGES, "zfspool: all\n\tpool tank\n\nzfspool: other\n\tpool tank/other\n");
+    fake::zfs::answer_properties(
+        &fake,
+        &["tank", "tank/other"].map(|name| ["pve2", name, "encryption", "on"]),
+    );
+    let refusals =
+        || call(&fake, json!({"disks": [disk(1)], "storage": "other"}), true)["refusals"].to_string();
+    assert_eq!(refusals().matches("zpool create").count(), 1, "{}", refusals());
+    fake.on(|_, cmd| (cmd.program == "ssh").then(|| Ok(Output { code: Some(255), ..Output::default() })));
+    assert_eq!(refusals().matches("it is unknown").count(), 1, "{}", refusals());
+}
