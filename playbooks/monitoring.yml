@@ -73,7 +73,7 @@
           results_from: [__pve_monitoring_*, __pve_packages_*, __pve_restriction_written, __pve_directory_removal, __pve_rules, __pve_written]
           state: >-
             {{ 'Prometheus on ' ~ __pve_verified | join(', ') ~ ' has metrics from every node, and a test alert was delivered' if __pve_verified
-            else 'check mode does not compare the Prometheus configuration' if ansible_check_mode and groups.monitoring | default([]) else '' }}
+            else '' }}
       vars:
         __pve_verified: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_sent.status') | list }}"
       run_once: true

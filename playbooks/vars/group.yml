@@ -29,16 +29,35 @@ __pve_installer_wanted: >-
 __pve_is_still_debian: >-
   {{ ansible_check_mode and false in (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_debian.is_installed')).values() }}
 
-# For deploy.yml: whether any host requests each optional part, and whether a cluster exists for those parts. Check mode does not form a
-# cluster.
-__pve_ceph_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ceph_osds') | length > 0 }}"
-__pve_zfs_wanted: "{{ groups.all | sddc.pve.collect(hostvars, ['pve_zfs_disks', 'pve_zfs_pool']) | length > 0 }}"
-__pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_ha_resources') | length > 0 }}"
+# For deploy.yml: its comparison of the cluster with the inventory, and whether any host requests each optional part.
+__pve_deployment: "{{ (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_comparison_with_inventory')).values() | first | default({}) }}"
+__pve_fails_on_drift: "{{ (groups[__pve_group] | default([]) | sddc.pve.collect(hostvars, 'pve_fail_on_drift')).values() | map('bool') is any }}"
+__pve_admin_wanted: "{{ groups[__pve_group] | sddc.pve.collect(hostvars, 'pve_admin_state') | length > 0 }}"
+# The requested state of the quorum device, which is empty if the inventory does not mention one.
+__pve_qdevice_state: >-
+  {{ (groups[__pve_group] | sddc.pve.collect(hostvars, 'pve_qdevice_state')).values() | first | default('present' if
+  groups[__pve_group] | sddc.pve.collect(hostvars, 'pve_qdevice_host') or
+  groups[(groups[__pve_group] | sddc.pve.collect(hostvars, 'pve_qdevice_group')).values() | first | default('qnetd')] | default([]) else '') }}
+__pve_qdevice_applies: >-
+  {{ __pve_qdevice_state not in ['', 'present'] or
+  __pve_qdevice_state == 'present' and __pve_deployment.needs_qdevice | default(false) and not __pve_deployment.unchecked }}
+__pve_ceph_wanted: >-
+  {{ groups.all | sddc.pve.collect(hostvars, 'pve_ceph_osds') | length > 0 or __pve_deployment.has_ceph | default(false) and
+  groups[__pve_group] | sddc.pve.collect(hostvars, ['pve_ceph_pools', 'pve_ceph_filesystem', 'pve_ceph_monitors', 'pve_ceph_managers',
+  'pve_ceph_metadata_servers']) | length > 0 }}
+__pve_zfs_wanted: "{{ groups.all | sddc.pve.collect(hostvars, ['pve_zfs_disks', 'pve_zfs_pool', 'pve_zfs_storage']) | length > 0 }}"
+__pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, ['pve_ha_resources', 'pve_ha_rules', 'pve_ha_shutdown_policy']) | length > 0 }}"
 __pve_metrics_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_monitoring_from') | length > 0 }}"
 __pve_access_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_access_logins') | length > 0 }}"
 __pve_datacenter_wanted: >-
   {{ groups.all | sddc.pve.collect(hostvars, ['pve_migration_network', 'pve_notification_mail', 'pve_backup_storage', 'pve_api_address']) | dict2items
   | selectattr('value') | list | length > 0 }}
-__pve_has_cluster: >-
-  {{ not ansible_check_mode or
-  (hostvars[groups[__pve_group] | first].__pve_info | default({}, true)).info.state | default('') == 'member' }}
+# Whether the cluster is ready for those parts. Check mode neither forms it nor adds nodes.
+__pve_has_cluster: "{{ __pve_deployment.has_cluster | default(false) and not (ansible_check_mode and __pve_deployment.joining) }}"
+# Whether the preview of HA would miss the vote or the storage that a real run has added by then.
+__pve_ha_must_wait: >-
+  {{ ansible_check_mode and __pve_has_cluster and (
+  __pve_qdevice_applies and __pve_qdevice_state == 'present' and not __pve_deployment.has_qdevice or
+  (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_zfs_plan.did')).values() is any or
+  (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_ceph_plan.steps')).values() is any or
+  (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_ceph_pool_changes.changed')).values() is any) }}

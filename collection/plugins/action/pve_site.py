@@ -17,6 +17,7 @@ from ansible import context
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible_collections.sddc.pve.plugins.plugin_utils import (
+    _drift,
     _ignore,
     _inventory,
     _library,
@@ -90,7 +91,9 @@ class ActionModule(BinaryAction):
         if args.get("step") == "check_inventory":
             return self._check_inventory(args.get("node_groups"), task_vars)
         if args.get("step") == "show_summary":
-            return _summary.summarise(args.get("summary") or {}, self._task, task_vars)
+            options = args.get("summary") or {}
+            summarise = _drift.summarise if "differences" in options else _summary.summarise
+            return summarise(options, self._task, task_vars)
         if args.get("step") == "write_library":
             return _library.write(**args["library"], check_mode=self._task.check_mode)
         return self._run_on_node(task_vars)

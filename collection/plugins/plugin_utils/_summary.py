@@ -166,7 +166,8 @@ def summarise(options: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any
     if hosts := hosts_changed_by(options.get("results_from", []), task_vars):
         described.append(options.get("results_are") or f"files, packages or services of {', '.join(hosts)}")
     is_changed = bool(changes or described)
-    append(Report(playbook, SUMMARY, is_changed=is_changed, is_check_mode=is_check_mode))
+    planned = "\n".join(described)
+    append(Report(playbook, SUMMARY, msg=planned, is_changed=is_changed, is_check_mode=is_check_mode))
 
     state = [options["state"]] if options.get("state") else describe_state(reports, changes, modules)
     latest = {report.host: report for report in reports if report.host}

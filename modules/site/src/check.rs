@@ -145,6 +145,6 @@ pub(crate) fn ensure_passed(
 
 /// Builds the failure for a refused run. The reasons are printed once, above the failure message.
 pub(crate) fn refusal(cluster_name: &str, reasons: &[String]) -> Failure {
-    Failure::new(format!("cluster {cluster_name} was not formed: see the reasons above"))
+    Failure::new(format!("no node was added to cluster {cluster_name}: see the reasons above"))
         .returning(Output { shown: Some(reasons.join("\n")), ..Output::default() })
 }

@@ -8,6 +8,7 @@ mod admit;
 mod call;
 mod check;
 mod cleanup;
+mod deployment;
 mod fields;
 mod inspect;
 mod lock;
@@ -62,6 +63,7 @@ pub fn run(node: &Node, invocation: &Invocation, caller: &mut dyn Caller) -> Mod
         StepName::MaintainMember => validate::try_fast_path(&mut step),
         StepName::RepairTrust => validate::repair_trust(&mut step),
         StepName::CompareViews => validate::compare(&mut step),
+        StepName::CompareInventory => deployment::compare(node, &mut step),
         StepName::SummariseRun => summary::summarise(&mut step),
     };
     step.finish(result)

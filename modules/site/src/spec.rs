@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::admit::{Admission, Admitted};
+use super::deployment::Deployment;
 use super::fields::Forwarded;
 use super::plan::{Plan, Tasks};
 
@@ -42,6 +43,7 @@ pub(crate) enum StepName {
     MaintainMember,
     RepairTrust,
     CompareViews,
+    CompareInventory,
     SummariseRun,
     ShowSummary,
     WriteLibrary,
@@ -63,6 +65,9 @@ pub(crate) struct Args {
     /// C(changes) lists further changes, and may contain empty texts. C(state) replaces the modules' description of
     /// the resulting state. C(next) and C(next_after_check) are the next step after a real run and after check mode.
     /// C(stopped) is set by a role whose rolling step has failed, because the playbook's own summary does not run then.
+    ///
+    /// C(differences) lists what the playbook leaves to other playbooks. With C(fails_on_drift), the predicted changes
+    /// are listed too, and the step fails if there are any of either.
     pub summary: Option<Map<String, Value>>,
     /// For the V(write_library) step, the C(directory) on the controller, the C(modules) to write to it, and the
     /// names that are C(available) in this release.
@@ -138,6 +143,9 @@ pub struct Output {
     /// The joins of one batch.
     #[result(flatten, returned = "by the V(admit_batch) step")]
     pub admitted: Option<Admitted>,
+    /// How the cluster differs from the inventory.
+    #[result(flatten, returned = "by the V(compare_inventory) step")]
+    pub deployment: Option<Deployment>,
     /// The data that the next step needs from this host. Large values are encoded as JSON.
     #[result(returned = "by steps that gather data")]
     pub shared_data: Option<Value>,

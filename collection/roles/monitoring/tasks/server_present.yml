@@ -13,7 +13,7 @@
     mode: "0644"
     validate: promtool check rules %s
   loop: [sddc_pve.rules.yml, sddc_pve_ceph.rules.yml]
-  when: not ansible_check_mode
+  when: __pve_has_servers
   register: __pve_rules
 
 # The configuration is written after the rules, because older versions of promtool cannot validate it without them.
@@ -34,7 +34,7 @@
     label: "{{ item.dest }}"
   # The Alertmanager configuration may contain a password.
   diff: false
-  when: not ansible_check_mode
+  when: __pve_has_servers
   register: __pve_written
 
 - name: Start Prometheus and Alertmanager
@@ -43,7 +43,7 @@
     state: "{{ 'restarted' if __pve_written.changed or __pve_rules.changed else 'started' }}"
     enabled: true
   loop: [prometheus-alertmanager, prometheus]
-  when: not ansible_check_mode
+  when: __pve_has_servers
   register: __pve_monitoring_servers_started
 
 - name: Verify that monitoring works

@@ -58,6 +58,9 @@ __pve_listen: "{{ '[' ~ pve_monitoring_listen ~ ']' if ':' in pve_monitoring_lis
 # The address at which Prometheus and Alertmanager are reachable from their own host.
 __pve_api: "{{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(__pve_listen, __pve_listen) }}"
 
+# Whether Prometheus and Alertmanager are installed. Check mode does not install them.
+__pve_has_servers: "{{ not (ansible_check_mode and (__pve_packages_installed is changed or __pve_packages_retry is changed)) }}"
+
 # The delivery status of the test alert.
 __pve_delivery: "{{ __pve_alerting.ways | sddc.pve.delivery(__pve_sent_before.content, __pve_sent.content | default('')) }}"
 

@@ -63,6 +63,7 @@ fn whole_site(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.wait_until(monitoring_host, &format!("[ $({count}) = 3 ] || {{ {query}; false; }}"))?;
     assert_metrics(&ctx, monitoring_host)?;
     ensure_eq("changes in the second run", &Vec::<String>::new(), &play("again", &[])?.changed)?;
+    play("drift", &["--check", "-e", "pve_fail_on_drift=true"])?;
     routine_playbooks(&ctx, &site_inventory, nodes[0])?;
     ctx.lab.down(false)
 }

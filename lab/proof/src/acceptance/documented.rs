@@ -191,6 +191,7 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini playbooks/site.yml", "every scenario"),
     ("ansible-playbook -i hosts.ini sddc.pve.deploy --check --diff", "debian"),
     ("ansible-playbook -i hosts.ini sddc.pve.deploy", "debian"),
+    ("ansible-playbook -i hosts.ini sddc.pve.deploy --check -e pve_fail_on_drift=true", "survival"),
     ("ansible-playbook -i hosts.ini sddc.pve.network --check --diff", "network"),
     ("ansible-playbook -i hosts.ini sddc.pve.network", "network"),
     ("ansible-playbook -i hosts.ini sddc.pve.access", "day-after"),

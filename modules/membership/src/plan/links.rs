@@ -15,7 +15,7 @@ use super::{Request, refusal};
 pub(crate) use crate::link_networks::addresses_near;
 
 /// Parses the `link_networks` option into link numbers and networks.
-pub(crate) fn parse_networks(option: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
+pub fn parse_networks(option: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
     let parse_entry = |(number, network): (String, Value)| {
         let link = number.parse().ok().filter(|number| *number <= MAX_LINK);
         let link = link.with_context(|| {

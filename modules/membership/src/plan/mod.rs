@@ -6,7 +6,7 @@
 
 mod forecast;
 mod joins;
-pub(crate) mod links;
+pub mod links;
 mod members;
 mod outdated;
 mod report;

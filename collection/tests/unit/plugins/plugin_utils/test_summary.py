@@ -5,7 +5,7 @@ import itertools
 from types import SimpleNamespace
 
 import pytest
-from ansible_collections.sddc.pve.plugins.plugin_utils import _summary
+from ansible_collections.sddc.pve.plugins.plugin_utils import _drift, _summary
 
 HOSTS = ("a", "b")
 IDS = itertools.count()
@@ -107,3 +107,28 @@ def test_other_playbooks_count_only_if_they_are_imported():
 
 def test_row_counts_the_messages_that_do_not_fit():
     assert summary(changes=["x" * 90, "", "y" * 90, "z" * 90, "w"])[1].endswith("y; and 2 more")
+
+
+def drift(**options):
+    task_vars = {"ansible_play_hosts_all": list(HOSTS), "ansible_play_hosts": list(HOSTS), "hostvars": {}}
+    options = {"imports": ["site", "ha", "monitoring"], "differences": [], **options}
+    result = _drift.summarise(options, task(playbook="deploy", check_mode=True), task_vars)
+    return bool(result.get("failed")), [line for line in result["shown"].splitlines() if line.startswith("  - ")]
+
+
+def test_drift_lists_every_predicted_change_and_fails():
+    record([CHANGE], playbook="site", module="pve_site", check_mode=True)
+    record([{"changed": True, "msg": "x" * 500}], check_mode=True, run_once=True)
+    summary(check_mode=True)
+    summary(playbook="monitoring", check_mode=True, changes=["files"])
+    assert drift(fails_on_drift=True, differences=["links"]) == (
+        True,
+        ["  - sddc.pve.site: a: done", f"  - sddc.pve.ha: {'x' * 500}", "  - sddc.pve.monitoring: files", "  - links"],
+    )
+
+
+def test_drift_fails_only_on_request_and_only_with_a_difference():
+    record([{"msg": "up to date"}], check_mode=True)
+    summary(check_mode=True)
+    assert drift(fails_on_drift=True) == (False, [])
+    assert drift(differences=["links"]) == (False, ["  - links"])
