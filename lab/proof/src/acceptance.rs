@@ -70,6 +70,7 @@ mod shapes;
 mod simulated;
 mod ssh;
 mod stuck_states;
+mod survival;
 mod token_registry;
 mod trust;
 mod tutorial;
@@ -412,6 +413,7 @@ const LISTS: &[&[Scenario]] = &[
     initial_setup::SCENARIOS,
     previews::SCENARIOS,
     used_cluster::SCENARIOS,
+    survival::SCENARIOS,
     api_address::SCENARIOS,
     deploy::SCENARIOS,
     user_lab::SCENARIOS,

@@ -1,7 +1,7 @@
 //! Runs the playbooks that change a running cluster on one that has been in use, and verifies that every difference on
 //! the nodes was in the preview. `lab/proof/used` has the scripts that stage the cluster and take the snapshots.
 
-mod cluster;
+pub(super) mod cluster;
 mod comparison;
 
 use std::{env, fs};
@@ -109,7 +109,7 @@ impl<'a> Test<'a> {
         steps: &[&str],
     ) -> Result<()> {
         let selection = env::var("SDDC_PVE_PLAYBOOKS").unwrap_or_else(|_| steps.join(","));
-        let mut test = Test { cluster: Cluster::connect(ctx, ssh_args)?, lab_nodes, problems: Vec::new() };
+        let mut test = Test { cluster: Cluster::connect(ctx, ssh_args, 3)?, lab_nodes, problems: Vec::new() };
         for name in selection.split(',') {
             ensure!(steps.contains(&name), "unknown playbook {name:?}: choose from {}", steps.join(","));
         }

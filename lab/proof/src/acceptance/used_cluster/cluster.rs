@@ -1,4 +1,4 @@
-//! Reaches the three nodes of the used cluster over SSH, so that lab nodes and real nodes are treated alike.
+//! Reaches the nodes of a scenario over SSH, so that lab nodes and real nodes are treated alike.
 
 use std::fs;
 use std::path::PathBuf;
@@ -30,13 +30,13 @@ pub struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    /// Connects to the nodes. `ssh_args` holds three destinations such as `root@10.0.0.1`, and options for `ssh`.
-    pub fn connect(ctx: &'a ScenarioContext<'a>, ssh_args: &str) -> Result<Cluster<'a>> {
+    /// Connects to the nodes. `ssh_args` holds `count` destinations such as `root@10.0.0.1`, and options for `ssh`.
+    pub fn connect(ctx: &'a ScenarioContext<'a>, ssh_args: &str, count: usize) -> Result<Cluster<'a>> {
         let (destinations, options): (Vec<&str>, Vec<&str>) =
             ssh_args.split_whitespace().partition(|word| word.starts_with("root@"));
         ensure!(
-            destinations.len() == 3,
-            "{ssh_args:?} must have three destinations of the form root@ADDRESS"
+            destinations.len() == count,
+            "{ssh_args:?} must have {count} destinations of the form root@ADDRESS"
         );
         let member =
             |destination: &str| Member { address: destination.replace("root@", ""), ..Member::default() };
@@ -64,6 +64,12 @@ impl<'a> Cluster<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Forgets the host key of the member with this index, which has been reinstalled.
+    pub fn forget_host_key(&self, index: usize) -> Result<()> {
+        let file = self.ctx.dir().join("known_hosts");
+        Cmd::new("ssh-keygen").args(["-R", &self.members[index].address, "-f"]).arg(file).read().map(drop)
     }
 
     /// Runs a bash script on the member with this index, and returns its output.
@@ -128,9 +134,14 @@ impl<'a> Cluster<'a> {
             let links = links.iter().enumerate().map(|(number, link)| format!(" pve_link{number}={link}"));
             text += &format!("{name} ansible_host={address}{} {variables}\n", String::from_iter(links));
         }
+        self.write_inventory(&text)
+    }
+
+    /// Writes an inventory that has these groups and the settings of the connections, and returns its path.
+    pub fn write_inventory(&self, groups: &str) -> Result<PathBuf> {
         let dir = self.ctx.dir();
-        text += &format!(
-            "[all:vars]\nansible_user=root\nansible_ssh_common_args=\"{}\"\nansible_control_path_dir={}\n",
+        let text = format!(
+            "{groups}[all:vars]\nansible_user=root\nansible_ssh_common_args=\"{}\"\nansible_control_path_dir={}\n",
             self.ssh_options,
             dir.display()
         );
