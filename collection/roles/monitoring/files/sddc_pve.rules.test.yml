@@ -344,6 +344,49 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[20m])', eval_time: 20m, exp_samples: []}
 
+  - name: quorum loss is reported for a node that was in maintenance a moment ago, or still is after its reboot
+    interval: 10s
+    input_series:
+      - {series: 'up{job="sddc_pve", node="a", cluster="was"}', values: 1x60}
+      - {series: 'up{job="sddc_pve", node="b", cluster="was"}', values: 1x29 0x30}
+      - {series: 'sddc_pve_last_look_timestamp_seconds{job="sddc_pve", node="a", cluster="was"}', values: 0+10x60}
+      - {series: 'sddc_pve_votes_present{job="sddc_pve", node="a", cluster="was"}', values: 2x29 1x30}
+      - {series: 'sddc_pve_votes_needed{job="sddc_pve", node="a", cluster="was"}', values: 2x60}
+      - {series: 'sddc_pve_votes_expected{job="sddc_pve", node="a", cluster="was"}', values: 2x60}
+      - {series: 'sddc_pve_votes_spare{job="sddc_pve", node="a", cluster="was"}', values: 0x29 -1x30}
+      - {series: 'sddc_pve_peer_online{job="sddc_pve", node="a", cluster="was", peer="b"}', values: 1x29 0x30}
+      - {series: 'sddc_pve_in_maintenance{job="sddc_pve", node="a", cluster="was", peer="a"}', values: 1x20 0x40}
+      - {series: 'up{job="sddc_pve", node="a", cluster="is"}', values: 1x5 0x5 1x50}
+      - {series: 'up{job="sddc_pve", node="b", cluster="is"}', values: 1x29 0x30}
+      - {series: 'sddc_pve_last_look_timestamp_seconds{job="sddc_pve", node="a", cluster="is"}', values: 0+10x60}
+      - {series: 'sddc_pve_votes_present{job="sddc_pve", node="a", cluster="is"}', values: 2x29 1x30}
+      - {series: 'sddc_pve_votes_needed{job="sddc_pve", node="a", cluster="is"}', values: 2x60}
+      - {series: 'sddc_pve_votes_expected{job="sddc_pve", node="a", cluster="is"}', values: 2x60}
+      - {series: 'sddc_pve_votes_spare{job="sddc_pve", node="a", cluster="is"}', values: 0x29 -1x30}
+      - {series: 'sddc_pve_peer_online{job="sddc_pve", node="a", cluster="is", peer="b"}', values: 1x29 0x30}
+      - {series: 'sddc_pve_in_maintenance{job="sddc_pve", node="a", cluster="is", peer="a"}', values: 1x60}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: PveNoQuorum
+        exp_alerts:
+          - exp_labels: {severity: critical, node: a, cluster: was}
+            exp_annotations: &alone
+              summary: "No quorum: nothing can be started or changed on a"
+              description: *no_quorum
+          - exp_labels: {severity: critical, node: a, cluster: is}
+            exp_annotations: *alone
+      - eval_time: 6m
+        alertname: PveNodeMissing
+        exp_alerts:
+          - exp_labels: {severity: critical, node: b, peer: b, cluster: was}
+            exp_annotations: &lost
+              summary: b is offline or disconnected from the other nodes
+              description: >-
+                Check the node's power, console and network. The cluster has lost quorum.
+                Run "ansible-playbook -i hosts.ini sddc.pve.recover" for details.
+          - exp_labels: {severity: critical, node: b, peer: b, cluster: is}
+            exp_annotations: *lost
+
   - name: a restarted monitoring host that briefly reaches no node raises no alert
     interval: 10s
     input_series:

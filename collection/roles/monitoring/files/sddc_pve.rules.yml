@@ -59,7 +59,8 @@ groups:
           summary: "{{ $labels.peer }} is offline or disconnected from the other nodes"
           description: >-
             Check the node's power, console and network.
-            {{ with query (printf "min(sddc_pve_votes_spare{cluster=%q}) < 1" $labels.cluster) }}One more failure will cause a loss of quorum.
+            {{ with query (printf "max(sddc_pve_votes_spare{cluster=%q}) < 1" $labels.cluster) }}
+            {{- if lt (first .).Value 0.0 }}The cluster has lost quorum.{{ else }}One more failure will cause a loss of quorum.{{ end }}
             {{ end }}Run "ansible-playbook -i hosts.ini sddc.pve.recover" for details.
 
       # If other nodes are quorate, the node is reported as missing instead. A stopped corosync reports no votes at all.
@@ -67,15 +68,15 @@ groups:
         expr: >-
           (sddc_pve_votes_present < sddc_pve_votes_needed
           or on (cluster, node) min_over_time(sddc_pve_check_failed{check="quorate"}[2m]) == 1
-          unless on (cluster, node) sddc_pve_votes_present)
-          unless on (cluster) sddc_pve:quorate unless on (cluster, node) sddc_pve:node_away
+          unless on (cluster, node) sddc_pve_votes_present unless on (cluster, node) sddc_pve:node_in_maintenance)
+          unless on (cluster) sddc_pve:quorate
 
       - alert: PveNoQuorum
         # Does not fire if the only missing votes belong to nodes that are rebooting during maintenance.
         expr: >-
           count by (cluster, node) (sddc_pve:without_quorum) unless on (cluster)
           max by (cluster) (sddc_pve_votes_present - sddc_pve_votes_expected) + count by (cluster) (sddc_pve:node_in_maintenance
-          and on (cluster, node) min_over_time(up{job="sddc_pve"}[10m]) == 0) >= 0
+          and on (cluster, node) min_over_time(up{job="sddc_pve"}[10m]) == 0 and on (cluster, peer) sddc_pve_peer_online == 0) >= 0
         labels: {severity: critical}
         annotations:
           summary: >-
