@@ -90,9 +90,10 @@ pub fn set_maintenance(node: &Node, name: &str, is_enabled: bool, timeout: Durat
     Ok(())
 }
 
-/// Requests the migration of a resource. A container is restarted on the target.
-pub fn migrate(node: &Node, sid: &str, target: &str, timeout: Duration) -> anyhow::Result<()> {
-    node.run_ok(&Cmd::new("ha-manager", ["migrate", sid, target], timeout)).map(drop)
+/// Requests that a resource moves to a node, in the way that the HA manager itself moves it.
+pub fn move_to(node: &Node, sid: &str, target: &str, timeout: Duration) -> anyhow::Result<()> {
+    let verb = if sid.starts_with("vm:") { "migrate" } else { "relocate" };
+    node.run_ok(&Cmd::new("ha-manager", [verb, sid, target], timeout)).map(drop)
 }
 
 /// Changes the configuration of a resource, with options such as `["--state", "stopped"]`.

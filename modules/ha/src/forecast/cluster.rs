@@ -66,7 +66,9 @@ impl Cluster {
         let config = facts.cluster.as_ref().with_context(|| format!("{} is not in a cluster", facts.node))?;
         let quorum =
             facts.quorum.clone().with_context(|| format!("corosync on {} reports no votes", facts.node))?;
-        let votes = read_votes(node, config, &quorum)?.with_networks(facts, config.qdevice_host.as_deref());
+        let membership =
+            MembershipState::from_facts(&CorosyncConf::parse(&config.text)?, config, quorum.quorate);
+        let votes = read_votes(node, membership)?.with_networks(facts, config.qdevice_host.as_deref());
         let mut cluster = Self { votes, quorum, ..Self::default() };
         if observe::all_guests(node)?.values().all(Vec::is_empty) {
             return Ok(cluster);
@@ -225,10 +227,10 @@ impl Cluster {
     }
 }
 
-fn read_votes(node: &Node, config: &ClusterConfig, quorum: &Quorum) -> anyhow::Result<Votes> {
-    let conf = CorosyncConf::parse(&config.text)?;
-    let mut votes = Votes::from(MembershipState::from_facts(&conf, config, quorum.quorate));
-    if config.qdevice {
+/// Adds to the membership on which nodes the quorum device votes.
+pub fn read_votes(node: &Node, membership: MembershipState) -> anyhow::Result<Votes> {
+    let mut votes = Votes::from(membership);
+    if votes.membership.has_qdevice {
         let flags = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().qdevices;
         let gets_vote =
             |nodeid: u32| flags.iter().any(|(id, flags)| *id == nodeid && flags.starts_with("A,V"));

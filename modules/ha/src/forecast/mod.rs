@@ -5,7 +5,7 @@ mod ceph;
 mod cluster;
 pub(crate) mod recovery;
 mod text;
-pub(crate) mod votes;
+pub mod votes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use result_docs::Documented;
 use serde::Serialize;
 
 pub use crate::eligibility::Cause;
-pub use cluster::{Cluster, Scope};
+pub use cluster::{Cluster, Scope, read_votes};
 use recovery::HaGuest;
 pub use text::describe_failures;
 use votes::CorosyncNetwork;

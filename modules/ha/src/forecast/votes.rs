@@ -11,10 +11,10 @@ use observe::membership_state::MembershipState;
 
 /// The votes of a cluster, and the networks over which its nodes see each other.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Votes {
+pub struct Votes {
     pub(crate) membership: MembershipState,
     /// The online nodes that do not get the vote of the quorum device. Each node counts it only if it gets it itself.
-    pub(crate) without_device: BTreeSet<String>,
+    pub without_device: BTreeSet<String>,
     pub(crate) networks: Vec<CorosyncNetwork>,
     /// The links that are down now, each with the names of the nodes at its ends.
     down_links: BTreeSet<(u8, [String; 2])>,
@@ -61,17 +61,18 @@ impl Votes {
         self
     }
 
-    pub(crate) fn online(&self) -> impl Iterator<Item = &str> {
+    /// Returns the names of the nodes that are online.
+    pub fn online(&self) -> impl Iterator<Item = &str> {
         self.membership.online_nodes().into_iter().map(|node| node.name.as_str())
     }
 
     /// Returns whether the other nodes keep quorum without this one.
-    pub(crate) fn is_quorate_without(&self, lost: &str) -> bool {
+    pub fn is_quorate_without(&self, lost: &str) -> bool {
         self.is_quorate(&self.online().filter(|name| *name != lost).collect::<Vec<_>>())
     }
 
     /// Returns whether these nodes keep quorum when they lose the others.
-    fn is_quorate(&self, partition: &[&str]) -> bool {
+    pub fn is_quorate(&self, partition: &[&str]) -> bool {
         self.is_quorate_with(partition, partition.iter().all(|name| !self.without_device.contains(*name)))
     }
 
@@ -141,7 +142,7 @@ impl Votes {
     }
 
     /// Says how the other nodes could keep quorum without this one.
-    pub(crate) fn remedy(&self, lost: &str) -> String {
+    pub fn remedy(&self, lost: &str) -> String {
         let MembershipState { nodes, has_qdevice, is_quorate, .. } = &self.membership;
         let offline = self.membership.offline_members();
         let lacking: Vec<&str> = self.without_device.iter().map(String::as_str).collect();

@@ -6,17 +6,19 @@ use formats::finding::Severity;
 
 use super::Problem;
 use crate::forecast::{self, Forecast};
+use crate::validate::GUESTS_AVAILABLE;
 
 const WIDTH: usize = 100;
 const INDENT: &str = "  ";
 
 /// Formats each problem as a few lines. `responding` is the number of nodes that responded. If there are errors,
-/// warnings are listed by ID only, because they can wait until the cluster is repaired.
+/// warnings are listed by ID only, because they can wait until the cluster is repaired. Guests that are down cannot.
 pub fn lines(problems: &[Problem], responding: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    let (errors, others): (Vec<_>, Vec<_>) =
-        problems.iter().partition(|problem| problem.severity == Severity::Error);
-    let (shown, deferred) = if errors.is_empty() { (others, Vec::new()) } else { (errors, others) };
+    let has_errors = problems.iter().any(|problem| problem.severity == Severity::Error);
+    let (shown, deferred): (Vec<_>, Vec<_>) = problems.iter().partition(|problem| {
+        !has_errors || problem.severity == Severity::Error || problem.id == GUESTS_AVAILABLE
+    });
     for problem in shown {
         let label = match problem.severity {
             Severity::Error => "ERROR",

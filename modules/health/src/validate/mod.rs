@@ -11,6 +11,7 @@ mod link_networks;
 mod members;
 mod migration;
 mod proxy;
+mod reminders;
 mod replication;
 mod services;
 mod storages;
@@ -30,6 +31,7 @@ use observe::gather::{self, gather};
 use tools::{corosync_log, zpool};
 
 use crate::ignoring;
+pub(crate) use reminders::GUESTS_AVAILABLE;
 pub use storages::StorageStates;
 use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
@@ -67,6 +69,7 @@ pub fn checks() -> Vec<Check> {
         describe(ceph::CHECKS),
         ha::checks(),
         vec![overdue::CHECK, replication::CHECK],
+        describe(reminders::CHECKS),
     ]
     .concat()
 }
@@ -333,6 +336,15 @@ pub fn add_replication(node: &Node, expected: &Expected, inspection: &mut Inspec
             replication::run(node, &inspection.facts.node, expected.is_report)
                 .map(|result| selection.evaluate(&check, result)),
         );
+    }
+}
+
+/// Adds the warnings about what an administrator may have forgotten. Without quorum, it is unknown which nodes are off.
+pub fn add_reminders(node: &Node, expected: &Expected, inspection: &mut Inspection) {
+    let is_quorate = inspection.view.is_some() && inspection.facts.pmxcfs.quorate == Some(true);
+    if let Some(cluster) = inspection.facts.cluster.as_ref().filter(|_| is_quorate) {
+        let subject = reminders::Subject { node, cluster, ignore: &expected.ignore };
+        inspection.checks.extend(expected.selection().run(reminders::CHECKS, &subject));
     }
 }
 

@@ -79,21 +79,20 @@ pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
     let mut notes = Vec::new();
     let link_count = nodes.iter().map(|node| node.links.len()).max().unwrap_or(0);
     let votes = votequorum::votes(nodes);
+    // The playbook refuses a device for other numbers.
+    let device = if crate::qdevice::is_useful(nodes) { " or a quorum device (sddc.pve.qdevice)" } else { "" };
     match nodes.len() {
         0 | 1 => return notes,
-        2 if cluster.options.quorum(nodes, 1) == 1 => notes.push(
+        2 if cluster.options.quorum(nodes, 1) == 1 => notes.push(format!(
             "with \"two_node: 1\", both nodes keep quorum if they lose contact with each other, and both write to \
-             /etc/pve: add a third node or a quorum device (sddc.pve.qdevice)"
-                .to_owned(),
-        ),
-        2 if !has_qdevice => notes.push(
-            "the cluster has only two nodes, so if one fails, the other loses quorum and stops: add a third node or \
-             a quorum device (sddc.pve.qdevice)"
-                .to_owned(),
-        ),
+             /etc/pve: add a third node{device}"
+        )),
+        2 if !has_qdevice => notes.push(format!(
+            "the cluster has only two nodes, so if one fails, the other loses quorum and stops: add a third node{device}"
+        )),
         count if votes % 2 == 0 && !has_qdevice => notes.push(format!(
             "{count} nodes have {votes} votes, and an even number of votes tolerates no more failures than the odd \
-             number below it: add a node or a quorum device (sddc.pve.qdevice)"
+             number below it: add a node{device}"
         )),
         count if votes % 2 == 1 && has_qdevice => notes.push(format!(
             "{count} nodes have {votes} votes and a quorum device, but with an odd number of nodes the cluster \
@@ -109,4 +108,22 @@ pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
         );
     }
     notes
+}
+
+#[cfg(test)]
+mod tests {
+    use formats::corosync_conf::ConfNode;
+
+    use super::*;
+
+    #[test]
+    fn quorum_device_is_advised_only_where_it_can_be_set_up() {
+        for (votes, is_advised) in
+            [(&[1, 1][..], true), (&[2, 1], false), (&[2, 1, 1], false), (&[1, 1, 1, 1], true)]
+        {
+            let nodes = votes.iter().map(|votes| ConfNode { votes: *votes, ..ConfNode::default() }).collect();
+            let notes = advice(&MembershipState { nodes, ..MembershipState::default() }).concat();
+            assert_eq!(notes.contains("sddc.pve.qdevice"), is_advised, "{votes:?}: {notes}");
+        }
+    }
 }

@@ -1,10 +1,11 @@
 //! The facts from which the migration of a node's guests is planned. Performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use formats::guest_config::GuestConfig;
 use formats::ha_config::Section;
 use ha::eligibility::NodeCapabilities;
+use ha::forecast::votes::Votes;
 use observe::controller::Controller;
 use observe::membership_state::MembershipState;
 use tools::guests::Kind;
@@ -48,6 +49,8 @@ pub struct Facts {
     pub guests: Vec<Guest>,
     /// Membership and quorum of the cluster.
     pub membership: MembershipState,
+    /// The online nodes that do not get the vote of the quorum device.
+    pub without_device: BTreeSet<String>,
     /// Nodes in maintenance, including those that are back in service but still waiting for their guests.
     pub in_maintenance: Vec<String>,
     /// Nodes that are out of service and may be powered off.
@@ -79,6 +82,13 @@ pub struct Facts {
 }
 
 impl Facts {
+    /// Returns the votes as the forecast counts them.
+    pub(super) fn votes(&self) -> Votes {
+        let mut votes = Votes::from(self.membership.clone());
+        votes.without_device.clone_from(&self.without_device);
+        votes
+    }
+
     /// Returns whether HA starts, stops and moves the guest.
     pub(super) fn is_managed(&self, guest: &Guest) -> bool {
         self.ha.as_ref().is_some_and(|ha| ha.manages(&guest.sid()))

@@ -50,7 +50,7 @@ pub(super) fn migrate(
                 requests < MAX_REQUESTS,
                 "HA has not moved {sid} from {own_name} to {to}: run \"journalctl -u pve-ha-lrm\" on {own_name} to find the cause"
             );
-            ha_manager::migrate(node, &sid, to, TOOL_TIMEOUT)?;
+            ha_manager::move_to(node, &sid, to, TOOL_TIMEOUT)?;
             requests += 1;
             next_request = Deadline::after(node, REQUEST_TIMEOUT);
         }

@@ -12,6 +12,7 @@ mod evacuation;
 mod facts;
 mod forecast;
 mod ha_migration;
+mod ha_return;
 pub mod idle;
 mod inspect;
 mod leftover_drives;

@@ -23,13 +23,16 @@ pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
     }
     let already_out: Vec<&str> =
         facts.out_of_service.iter().map(String::as_str).filter(|name| name != own_name).collect();
-    if !facts.membership.is_quorate_without(own_name) {
+    let votes = facts.votes();
+    let remaining: Vec<&str> =
+        votes.online().filter(|name| name != own_name && !already_out.contains(name)).collect();
+    if !votes.is_quorate_without(own_name) {
         if !request.is_ignored("quorum-forecast") {
-            findings.push(Finding::error("quorum-forecast", describe_quorum_loss(facts)));
+            let message =
+                format!("without {own_name}, the other nodes would lose quorum: {}", votes.remedy(own_name));
+            findings.push(Finding::error("quorum-forecast", message));
         }
-    } else if !request.is_ignored("maintenance-forecast")
-        && facts.membership.quorum_depends_on(&[&already_out[..], &[own_name.as_str()]].concat())
-    {
+    } else if !request.is_ignored("maintenance-forecast") && !votes.is_quorate(&remaining) {
         let message = format!(
             "{} is already out of service, and powering off {own_name} as well would break quorum: return the other node \
              to service first",
@@ -61,22 +64,4 @@ pub(super) fn refusals(facts: &Facts, request: &Request) -> Vec<Finding> {
         findings.push(Finding::error("ha-disarmed", message));
     }
     findings
-}
-
-fn describe_quorum_loss(facts: &Facts) -> String {
-    let (expected, online) = facts.membership.votes();
-    let own_votes =
-        facts.membership.nodes.iter().find(|node| node.name == facts.own_name).map_or(1, |node| node.votes);
-    let offline = facts.membership.offline_members();
-    let remedy = match offline.is_empty() {
-        false => format!("bring {} online first", offline.join(", ")),
-        true => {
-            "add a quorum device (sddc.pve.qdevice) to give a two-node cluster an additional vote".to_owned()
-        }
-    };
-    format!(
-        "without {}, the other nodes would have {} of {expected} votes and lose quorum: {remedy}",
-        facts.own_name,
-        online.saturating_sub(own_votes)
-    )
 }

@@ -19,6 +19,8 @@ pub struct Record {
     pub version: u32,
     /// Guests that were migrated to another node, or were about to be.
     pub moved: Vec<MovedGuest>,
+    /// The HA resources that have yet to move back, once the node is being returned to service.
+    pub ha_guests: Vec<String>,
     /// Guests that were shut down, or were about to be.
     pub stopped: Vec<StoppedGuest>,
     /// Guests that were asked to shut down but are not yet confirmed to have stopped, each with the time of the request
@@ -128,7 +130,7 @@ impl Record {
     /// Saves the record, unless no guests remain to be migrated back or started. In that case the kept record, if
     /// any, replaces it.
     pub(super) fn save_or_remove(&self, node: &Node, name: &str) -> anyhow::Result<()> {
-        match (self.moved.is_empty() && self.stopped.is_empty(), &self.kept) {
+        match (self.moved.is_empty() && self.ha_guests.is_empty() && self.stopped.is_empty(), &self.kept) {
             (true, None) => node.remove(&path(name)).map(drop),
             (true, Some(kept)) => kept.save(node, name),
             (false, _) => self.save(node, name),

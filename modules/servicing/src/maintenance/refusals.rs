@@ -14,8 +14,8 @@ pub const REFUSALS: &[Check] = &[
     Check::error(
         "quorum-forecast",
         "The other nodes keep quorum without this node.",
-        "Bring the missing nodes online. A two-node cluster needs a [quorum \
-         device](quorum-device.md). Ignore this check only if the node stays powered on.",
+        "Follow the message, which has the remedy of the [forecast](survival.md). \
+         Ignore this check only if the node stays powered on.",
         (),
     ),
     Check::error(

@@ -1,9 +1,6 @@
 //! Returns a node to service and migrates its guests back to it.
 
-use std::time::Duration;
-
 use anyhow::{Context, bail, ensure};
-use host::Progress;
 use observe::membership_state::MembershipState;
 use operation::Run;
 use operation::journal::unix_seconds;
@@ -14,11 +11,8 @@ use tools::{ceph, ha_manager};
 use super::inspect::{guests_migrated_from, has_ha, split_by_ha};
 use super::migration::migrate;
 use super::power::{is_running, shut_down_all, start_all};
-use super::{MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT};
+use super::{MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT, ha_return};
 use crate::outage::start::await_node;
-
-/// How long HA must be idle to count as stable. This is longer than one ten-second cycle of the HA manager.
-const HA_IDLE_PERIOD: Duration = Duration::from_secs(12);
 
 /// Number of seconds after which a guest that is still running is assumed to have ignored its shutdown request.
 const SHUTDOWN_PENDING_SECONDS: u64 = 3600;
@@ -27,6 +21,7 @@ const GUEST_OFF: &str = "guest-off";
 
 pub(super) fn reinstate(run: &mut Run<'_>, request: &Request, with_guests: bool) -> anyhow::Result<Value> {
     let moved = return_to_service(run, request, with_guests, true)?;
+    ha_return::complete(run, request)?;
     if has_ha(run.node)? {
         for guest in ha_manager::status(run.node, TOOL_TIMEOUT)?.failed() {
             run.warn(format!(
@@ -76,30 +71,12 @@ pub(super) fn return_to_service(
     let keeps_ha_maintenance = request.is_temporary && (record.keeps_ha_maintenance || record.is_in_service);
     if !keeps_ha_maintenance && has_ha(run.node)? {
         run.step("give the node back to high availability", |run| {
+            if with_guests && waits_for_ha {
+                ha_return::prepare(run, own_name, &mut record)?;
+            }
             ha_manager::set_maintenance(run.node, own_name, false, TOOL_TIMEOUT)?;
-            let description = format!("HA to end maintenance mode on {own_name} and move its guests back");
-            // HA does not decide which guests move back until its next cycle, so it has to stay idle for more than one
-            // cycle.
-            let mut idle_since = None;
-            run.deadline.wait(run.node, &description, POLL_INTERVAL, || {
-                let status = ha_manager::status(run.node, TOOL_TIMEOUT)?;
-                let moving =
-                    if waits_for_ha { status.in_transition() } else { status.in_transition_on(own_name) };
-                if status.is_in_maintenance(own_name) || !moving.is_empty() {
-                    idle_since = None;
-                    let mode = format!(
-                        "{own_name} is {}",
-                        status.nodes.get(own_name).map_or("unknown", String::as_str)
-                    );
-                    return Ok(Progress::Pending(if moving.is_empty() { mode } else { moving.join(", ") }));
-                }
-                let since = *idle_since.get_or_insert(run.node.monotonic());
-                let is_stable = run.node.monotonic().saturating_sub(since) >= HA_IDLE_PERIOD;
-                Ok(match is_stable {
-                    true => Progress::Done(((), "no HA guest is moving".to_owned())),
-                    false => Progress::Pending("HA may still move guests".to_owned()),
-                })
-            })
+            ha_return::await_idle(run, own_name, waits_for_ha)
+                .map(|()| ((), "no HA guest is moving".to_owned()))
         })?;
     }
     // The `noout` flag is cleared even if none of the node's OSDs came back up.
@@ -124,6 +101,7 @@ pub(super) fn return_to_service(
             .is_some_and(|target_guests| target_guests.iter().any(|entry| entry.vmid == guest.vmid))
     };
     record.moved.retain(|guest| with_guests && is_on_target(guest));
+    record.ha_guests.retain(|_| with_guests);
     record.is_in_service = true;
     run.step("remove the node from those in maintenance", |run| {
         record.save_or_remove(run.node, own_name)?;

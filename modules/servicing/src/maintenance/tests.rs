@@ -128,16 +128,33 @@ fn maintenance_is_refused_when_quorum_depends_on_the_node() {
     let mut facts = facts(Vec::new());
     facts.membership.online.remove("pve1");
     let text = describe_plan(&facts, &Request::default()).join("");
-    assert!(
-        text.contains(
-            "without pve3, the other nodes would have 1 of 3 votes and lose quorum: bring pve1 online first"
-        ),
-        "{text}"
-    );
+    assert!(text.contains("without pve3, the other nodes would lose quorum: bring pve1 online"), "{text}");
     let request = Request { ignore: vec!["quorum-forecast".to_owned()], ..Request::default() };
     assert!(plan(&facts, &request).is_ok());
     facts.membership.is_quorate = false;
     assert!(describe_plan(&facts, &request)[0].contains("no quorum"));
+}
+
+#[test]
+fn quorum_refusal_has_the_remedy_of_the_forecast() {
+    let mut facts = facts(Vec::new());
+    facts.membership.nodes[2].votes = 3;
+    let text = describe_plan(&facts, &Request::default()).join("");
+    assert!(text.contains("give pve3 1 vote instead of 3") && !text.contains("quorum device"), "{text}");
+}
+
+#[test]
+fn quorum_device_counts_only_if_it_votes_on_the_node_that_remains() {
+    let mut conf =
+        CorosyncConf::parse(&golden::file_in("08-add-success/pve1-files/corosync-conf-pve")).unwrap();
+    conf.set_qdevice("10.88.0.30");
+    let online = ["pve1", "pve2"].map(str::to_owned).into();
+    let membership = MembershipState { online, is_quorate: true, ..MembershipState::from_conf(&conf) };
+    let mut facts = Facts { own_name: "pve2".to_owned(), membership, ..Facts::default() };
+    assert!(plan(&facts, &Request::default()).is_ok());
+    facts.without_device.insert("pve1".to_owned());
+    let text = describe_plan(&facts, &Request::default()).join("");
+    assert!(text.contains("the quorum device does not vote on pve1"), "{text}");
 }
 
 #[test]

@@ -97,6 +97,7 @@ fn validate(node: &Node, args: &Args, expected: &Expected, steps: &mut Steps) ->
     if args.check_backups {
         validate::add_backups(node, expected, inspection);
         validate::add_replication(node, expected, inspection);
+        validate::add_reminders(node, expected, inspection);
         validate::add_capacity(node, inspection, QUERY_TIMEOUT);
     }
     inspection.accept_findings(expected);

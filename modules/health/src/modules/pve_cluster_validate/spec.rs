@@ -60,8 +60,8 @@ pub struct Args {
     /// C(ceph-copies) and C(ceph-data), which still apply to all other pools.
     #[option(internal, default = [])]
     pub undersized_pools: Vec<String>,
-    /// Whether to report guests without a recent backup or replica. This runs once, after the other checks, and takes a
-    /// few seconds.
+    /// Whether to report guests without a recent backup or replica, and nodes in maintenance. This runs once, after the
+    /// other checks, and takes a few seconds.
     #[option(default = false, aliases = &["backups"])]
     pub check_backups: bool,
     /// Whether to report unhealthy ZFS pools, and the storages that this node cannot use. This runs once, and takes up to 20 seconds if

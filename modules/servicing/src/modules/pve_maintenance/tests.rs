@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 
+mod ha_return;
 mod temporary;
 mod vms;
 
