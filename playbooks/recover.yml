@@ -19,6 +19,12 @@
   roles:
     - role: sddc.pve.recover
   tasks:
+    - name: Find out what is unprotected
+      ansible.builtin.import_role:
+        name: sddc.pve.inventory
+        tasks_from: protection
+      when: pve_recover | default('') == 'apply'
+
     - name: Summarise the run
       sddc.pve.pve_site:
         step: show_summary

@@ -41,6 +41,11 @@
         tasks_from: workload
       when: not ansible_check_mode
 
+    - name: Find out what is unprotected
+      ansible.builtin.import_role:
+        name: sddc.pve.inventory
+        tasks_from: protection
+
     - name: Summarise the run
       sddc.pve.pve_site:
         step: show_summary

@@ -16,6 +16,11 @@
   roles:
     - role: sddc.pve.reset
   tasks:
+    - name: Find out what is unprotected
+      ansible.builtin.import_role:
+        name: sddc.pve.inventory
+        tasks_from: protection
+
     - name: Summarise the run
       sddc.pve.pve_site:
         step: show_summary

@@ -14,6 +14,11 @@
   roles:
     - role: sddc.pve.start
   tasks:
+    - name: Find out what is unprotected
+      ansible.builtin.import_role:
+        name: sddc.pve.inventory
+        tasks_from: protection
+
     - name: Summarise the run
       sddc.pve.pve_site:
         step: show_summary

@@ -49,6 +49,8 @@ class Report:
     is_changed: bool = False
     is_ok: bool = True
     is_unreachable: bool = False
+    # What a forecast has found unprotected, and its advice.
+    protection: dict[str, Any] | None = None
 
 
 def reports_file() -> Path:
@@ -84,6 +86,7 @@ def record(result: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any]) -
         is_changed=bool(result.get("changed")) and not is_temporary,
         is_ok=not result.get("failed") and bool(result.get("ok", True)),
         is_unreachable=bool(result.get("unreachable")),
+        protection=result.get("protection"),
     )
     append(report)
 
@@ -175,9 +178,10 @@ def summarise(options: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any
         state.insert(0, f"no response from {', '.join(silent)}")
     outcome, advice = "changes were made" if is_changed else "nothing was changed", options.get("next")
     remaining = task_vars["ansible_play_hosts"]
+    failed = [host for host in task_vars["ansible_play_hosts_all"] if host not in remaining]
     if options.get("stopped"):
         outcome, advice = "the run stopped at a failure, and changed no further node", advice or RETRY
-    elif failed := [host for host in task_vars["ansible_play_hosts_all"] if host not in remaining]:
+    elif failed:
         outcome, state, advice = f"the run did not finish on {', '.join(failed)}", [], RETRY
     elif is_check_mode and is_changed:
         outcome = "nothing was changed, but a real run would make changes"
@@ -186,10 +190,17 @@ def summarise(options: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any
         outcome, advice = "nothing was changed, and check mode found nothing to change", None
 
     headline = f"Summary of sddc.pve.{playbook}: {outcome}."
+    protection = next((report.protection for report in reversed(reports) if report.protection), {})
+    if options.get("stopped") or failed:
+        # The last forecast may be that of a change that was not finished.
+        protection = {}
+    steps = [protection.get("advice"), advice]
     rows: dict[str, list[Any]] = {
+        "Unprotected:": protection.get("unprotected", []),
         "Planned:" if is_check_mode else "Changes:": described,
         "State:": state,
-        "Next:": [advice],
+        "Next:": [" ".join(filter(None, reversed(steps) if is_check_mode else steps))],
     }
-    lines = [f"  {label:8} {join_row(texts)}" for label, texts in rows.items() if any(texts)]
+    width = len("Unprotected:" if rows["Unprotected:"] else "Changes:")
+    lines = [f"  {label:{width}} {join_row(texts)}" for label, texts in rows.items() if any(texts)]
     return {"changed": False, "msg": headline, "shown": "\n".join([headline, *lines])}

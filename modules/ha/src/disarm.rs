@@ -17,7 +17,7 @@ use operation::journal::unix_seconds;
 use tools::lrm::{self, DISARM_HINT, ManagerStatus, UNFREEZE_HINT};
 use tools::{names, packages, services};
 
-use super::{Config, HA_MANAGER_TIMEOUT};
+use super::{Config, HA_MANAGER_TIMEOUT, awaiting_disks};
 
 /// The `pve` subcommand that rearms HA.
 pub const COMMAND: &str = "__arm-ha";
@@ -30,7 +30,7 @@ pub const REARM_UNIT: Deferred = Deferred {
     unit_lines: "After=pve-cluster.service corosync.service\n",
     service_lines: "Type=exec\nRestartSec=10\n",
 };
-const COMMAND_QUEUE_FILE: &str = "/etc/pve/ha/crm_commands";
+pub(crate) const COMMAND_QUEUE_FILE: &str = "/etc/pve/ha/crm_commands";
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between status polls. The manager and then the nodes each update their state every ten seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -329,8 +329,10 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
     // Errors are ignored, because this runs unattended and there is no caller to report them to.
     let _ = audit::append(node, entry);
     // Errors are ignored, because a failure would restart the unit although there is nothing left to arm.
-    let frozen = frozen_warning(node).ok().flatten().map(|warning| format!("; {warning}"));
-    Ok(format!("HA has been rearmed{}", frozen.unwrap_or_default()))
+    let frozen = frozen_warning(node).ok().flatten();
+    let mut lines = vec!["HA has been rearmed".to_owned()];
+    lines.extend(frozen.into_iter().chain(awaiting_disks::after_arming(node)));
+    Ok(lines.join("; "))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod apply;
+pub mod awaiting_disks;
 pub mod checks;
 pub mod disarm;
 pub mod eligibility;

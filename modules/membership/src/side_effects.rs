@@ -34,6 +34,7 @@ pub const ON_JOIN: &[&str] = &[
      a key pair and config are created if missing\n",
     "/etc/network/interfaces.d/sdn: only if the cluster uses SDN, gets the applied SDN networks, which a network \
      reload on this node activates\n",
+    "/etc/pve/ha/manager_status: only if the node lacks disks of HA guests, it is put into HA maintenance mode\n",
     "/etc/ssh/ssh_known_hosts: becomes a regular file if it was a symlink\n",
     "/etc/cron.d/vzdump: links to the cluster's backup jobs\n",
     "/etc/ssh/sshd_config: only \"PermitRootLogin no\" may be changed, to prohibit-password, because members log in \

@@ -35,7 +35,7 @@ fn modules_used_only_by_roles_are_marked_as_internal() {
     let expected = "pve_api_address pve_ceph_keys pve_ceph_leave pve_ceph_plan_info pve_cluster_findings_info \
                     pve_cluster_plan_info pve_cluster_quorum pve_cluster_recover pve_cluster_trust pve_inventory_info \
                     pve_leave_plan_info pve_link_findings_info pve_link_probe pve_link_probe_info pve_node_lock \
-                    pve_node_prepare pve_qdevice pve_readdress pve_reinstate pve_rename pve_reset_plan_info \
+                    pve_node_prepare pve_protection_info pve_qdevice pve_readdress pve_reinstate pve_rename pve_reset_plan_info \
                     pve_restore pve_retire pve_site pve_update_plan_info pve_upgrade_ceph pve_upgrade_plan_info";
     assert_eq!(internal.join(" "), expected);
 }

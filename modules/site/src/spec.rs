@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::inventory::NodeWithFacts;
+use ha::forecast::Protection;
 use health::validate::View;
 use host::SecretString;
 use membership::modules::pve_inventory_info::spec::HostEntry;
@@ -95,6 +96,12 @@ pub(crate) struct Args {
     /// For planning, whether the run has just reinstated or restored members, and is holding back their guests.
     #[option(default = false)]
     pub is_reinstating: bool,
+    /// For the V(summarise_run) step, what M(sddc.pve.pve_protection_info) has predicted for the joins.
+    #[option(kind = Dict)]
+    pub predicted: Option<Protection>,
+    /// For the V(summarise_run) step, what that module has found to be at risk before the joins.
+    #[option(max_items = limits::GUESTS)]
+    pub risks_before: Option<Vec<String>>,
     /// The names of the nodes that join in the current batch.
     pub batch: Option<Vec<String>>,
     /// The RV(shared_data) of the V(admit_batch) step.

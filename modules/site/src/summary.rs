@@ -4,6 +4,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
+use ha::forecast::{Protection, Risks};
 use health::forecast::{self, Forecast, describe_failures};
 use tools::api;
 
@@ -45,15 +46,19 @@ fn outcome(step: &mut Step<'_>, plan: &Plan) -> Result<(String, Rows, String), F
     };
     let views = plan.hosts.iter().filter_map(|host| step.view_of(host).transpose());
     let forecast = step.caller.forecast(&facts, &views.collect::<Result<Vec<_>, _>>()?);
-    let rows = cluster_rows(plan, cluster, &forecast);
-    Ok(match forecast.as_ref().ok().and_then(Forecast::remedy).filter(|_| status == HEALTHY) {
-        Some(remedy) => (
-            format!("{headline}, but some HA guests are unprotected."),
-            rows,
-            format!("To protect them, {remedy}. sddc.pve.check shows the details."),
-        ),
-        None => (format!("{headline}."), rows, advice.to_owned()),
-    })
+    let before: Option<Risks> = step.args.risks_before.as_ref().map(|risks| risks.iter().cloned().collect());
+    let protection = forecast.as_ref().ok().filter(|_| status == HEALTHY);
+    let protection = protection.map(|forecast| forecast.protection(before.as_ref())).unwrap_or_default();
+    let mut rows = unprotected_rows(&protection);
+    let reservation = if rows.is_empty() { "" } else { ", but not protected against every failure" };
+    rows.extend(cluster_rows(plan, cluster, &forecast));
+    let advice = if protection.advice.is_empty() { advice.to_owned() } else { protection.advice };
+    Ok((format!("{headline}{reservation}."), rows, advice))
+}
+
+/// Returns the most serious of the failures that are not survived. The row `Survives` names all their nodes and guests.
+fn unprotected_rows(protection: &Protection) -> Rows {
+    protection.unprotected.iter().take(1).map(|failure| ("Unprotected", failure.clone())).collect()
 }
 
 /// Returns the summary of a check mode run that would create the cluster or join nodes.
@@ -68,11 +73,16 @@ fn prediction(step: &Step<'_>, plan: &Plan) -> Result<(String, Rows, String), Fa
             RERUN_ADVICE.to_owned(),
         ));
     }
-    let mut rows = vec![("Members", plan.expected_members.join(", "))];
-    rows.extend(plan.tolerated_failures.map(|count| ("Survives", describe_failures(count))));
+    let predicted = step.args.predicted.as_ref();
+    let mut rows = predicted.map(unprotected_rows).unwrap_or_default();
+    rows.push(("Members", plan.expected_members.join(", ")));
+    let survives = predicted.map(|predicted| predicted.survives.clone());
+    let survives = survives.or_else(|| plan.tolerated_failures.map(describe_failures));
+    rows.extend(survives.map(|failures| ("Survives", failures)));
     rows.extend(web_interface(plan, &plan.expected_members));
     let headline = format!("Nothing was changed. After a real run, the cluster {name} would look like this.");
-    Ok((headline, rows, "Run the same command without --check.".to_owned()))
+    let afterwards = predicted.map_or("", |predicted| &predicted.advice);
+    Ok((headline, rows, format!("Run the same command without --check. {afterwards}").trim_end().to_owned()))
 }
 
 /// Whether any host in the plan has failed or become unreachable.

@@ -39,6 +39,21 @@
   when: not ansible_check_mode and __pve_ceph_plan.first is not none
   any_errors_fatal: true
 
+- name: Predict which failures the cluster survives afterwards
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: predict
+  vars:
+    __pve_change:
+      ceph:
+        pools: "{{ __pve_ceph_plan.pools }}"
+        services: "{{ __pve_ceph_plan.services }}"
+        osd_hosts: "{{ __pve_ceph_plan.osd_hosts }}"
+        leaving: "{{ __pve_ceph_plan.leaving }}"
+        lost: "{{ __pve_ceph_plan.lost }}"
+    __pve_staying_member: "{{ __pve_host_of[__pve_ceph_plan.with_monitor | first] }}"
+  when: __pve_ceph_plan.with_monitor | length > 0
+
 - name: Remove lost nodes from Ceph
   sddc.pve.pve_ceph_leave:
     cluster_name: "{{ cluster_name }}"

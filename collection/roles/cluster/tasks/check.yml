@@ -28,6 +28,10 @@
   register: __pve_source_and_password_test
   any_errors_fatal: true
 
+- name: Check what the joins do to HA
+  ansible.builtin.include_tasks: check_ha.yml
+  when: __pve_plan.change is defined
+
 - name: Confirm that all nodes passed and no other controller is active
   sddc.pve.pve_site:
     step: evaluate_checks

@@ -77,6 +77,13 @@
         name: sddc.pve.qdevice
         tasks_from: resume
       when: __pve_plan.qdevice_outcome is defined
+
+    - name: Add the quorum device that the pair needs
+      ansible.builtin.include_role:
+        name: sddc.pve.qdevice
+      vars:
+        __pve_qdevice_is_step: true
+      when: __pve_adds_qdevice and not __pve_plan.has_failed_join and not ansible_check_mode
   always:
     - name: Unlock the nodes
       sddc.pve.pve_site:

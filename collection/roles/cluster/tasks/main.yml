@@ -34,6 +34,8 @@
         # If planning failed, the result has no `full_plan`, so the earlier plan is used.
         plan: "{{ __pve_plan.full_plan | default(__pve_checked_plan.full_plan) }}"
         results_from: [__pve_validation_result, __pve_comparison]
+        predicted: "{{ __pve_predicted.protection | default(omit) if __pve_plan.change is defined else omit }}"
+        risks_before: "{{ __pve_predicted.risks_before | default(omit) }}"
       # Any host that has not failed is a member.
       delegate_to: "{{ ansible_play_hosts | first | default(inventory_hostname) }}"
       run_once: true

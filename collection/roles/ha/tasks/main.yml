@@ -54,6 +54,18 @@
   when: __pve_ha_check.extends and __pve_info.info.ha.resources | length > 0
   any_errors_fatal: true
 
+- name: Predict which failures the cluster survives afterwards
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: predict
+  vars:
+    __pve_change:
+      ha:
+        resources: "{{ pve_ha_resources }}"
+        rules: "{{ pve_ha_rules }}"
+        replication_schedule: "{{ pve_ha_replication_schedule if pve_ha_replicate | bool else none }}"
+  when: __pve_ha_check.did | length > 0
+
 - name: Report that no guests are specified
   ansible.builtin.debug:
     # This string is double-quoted, because "\n" would not become a line break in a folded scalar.

@@ -50,11 +50,18 @@ __pve_nodes_with_keys: >-
   {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info', into=__pve_node_of,
   only=['node', 'hostname', 'addresses', 'name_addresses', 'host_keys'])).values() | list }}
 
-# Available after capacity.yml: the nodes with only the facts that are needed to choose a target node for a guest.
+# Available after capacity.yml: the facts that are needed to choose a target node for a guest, alone and as part of the nodes, and the hosts
+# that were then members with quorum.
+__pve_capacity_facts: [node, version, memory_available, huge_pages, storages, stale_replicas, interfaces, hook_scripts, processor, cpus,
+                       id_ranges, zfs_problems]
+__pve_capacities: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_capacity.info', only=__pve_capacity_facts)).values() | list }}"
 __pve_nodes_with_capacity: >-
-  {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_capacity.info', into=__pve_node_of,
-  only=['node', 'version', 'memory_available', 'huge_pages', 'storages', 'stale_replicas', 'interfaces', 'hook_scripts', 'processor',
-  'cpus', 'id_ranges', 'zfs_problems'])).values() | list }}
+  {{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_capacity.info', into=__pve_node_of, only=__pve_capacity_facts)).values() | list }}
+__pve_current_members: >-
+  {{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_capacity.info.state') | dict2items | selectattr('value', 'equalto', 'member')
+  | map(attribute='key') | list }}
+# False if this node's facts show that the cluster has no HA resources.
+__pve_may_use_ha: "{{ __pve_info.info.ha.resources | default(['unknown']) | length > 0 }}"
 
 # Whether the output format is YAML. To be readable, multiple lines must be printed as one string in YAML and as a list in JSON.
 __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type='callback', plugin_name='default') == 'yaml' }}"

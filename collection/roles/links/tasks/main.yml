@@ -16,6 +16,17 @@
   vars:
     __pve_links_may_reconnect: true
 
+- name: Predict which failures the cluster survives afterwards
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: predict
+  vars:
+    __pve_change:
+      link_numbers: "{{ __pve_links_plan.expected_links }}"
+      new_links: "{{ __pve_links_plan.new_links }}"
+    __pve_staying_member: "{{ __pve_links_host }}"
+  when: __pve_links_plan.is_due and not __pve_links_plan.reconnects
+
 - name: Reconnect the members
   ansible.builtin.include_tasks: reconnect.yml
   when: __pve_links_plan.reconnects

@@ -24,6 +24,20 @@
     __pve_requested_must_be_members: true
     __pve_requested_names: ["{{ pve_maintenance }}"]
 
+- name: Gather each node's capacity for guests
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: capacity
+  when: __pve_may_use_ha
+
+- name: Predict which failures the cluster survives afterwards
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: predict
+  vars:
+    __pve_change: "{{ {('entering' if pve_maintenance_state == 'present' else 'ending') ~ '_maintenance': [__pve_serviced]} }}"
+  when: __pve_may_use_ha
+
 - name: Take the node out of service
   ansible.builtin.include_tasks: leave.yml
   when: pve_maintenance_state == 'present'

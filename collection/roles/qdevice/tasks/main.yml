@@ -10,6 +10,15 @@
     name: sddc.pve.inventory
     tasks_from: name
 
+- name: Predict which failures the cluster survives afterwards
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: predict
+  vars:
+    __pve_change:
+      has_quorum_device: "{{ pve_qdevice_state == 'present' }}"
+  when: __pve_qdevice_states.values() is any if pve_qdevice_state == 'absent' else ansible_check_mode
+
 - name: Set up the quorum device
   ansible.builtin.include_tasks: present.yml
   when: pve_qdevice_state == 'present'

@@ -17,6 +17,9 @@ __pve_qdevice_listed: "{{ (__pve_info.info.cluster | default({}, true)).nodes | 
 __pve_qdevice_host_of: >-
   {{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.node') | dict2items | items2dict(key_name='value', value_name='key') }}
 
+# Whether each host's cluster has a quorum device.
+__pve_qdevice_states: "{{ ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_info.info.cluster.qdevice') }}"
+
 # The changes that are pending on the members and the QNetd host.
 __pve_qdevice_due: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_qdevice_check.done')).values() | flatten + __pve_qnetd_check.done }}"
 

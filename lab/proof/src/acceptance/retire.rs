@@ -47,8 +47,7 @@ fn retire(ctx: &ScenarioContext<'_>) -> Result<()> {
     let before = ctx.baseline(&hosts)?;
     ensure_failed(&remove("refused").run()?, &["[guests]", "[ha-resources]", "pve_leave_migrate=true"])?;
     let preview = retire("preview").args(["--check", "--diff"]).succeed()?.output;
-    for expected in
-        ["VM 104, a template, to", "(dns), with a restart, to", "job 100-0", "algorithm: ffsplit"]
+    for expected in ["VM 104, a template, to", "(dns), with a restart, to", "job 100-0", "algorithm: ffsplit"]
     {
         ensure!(preview.contains(expected), "the preview lacks {expected:?}");
     }

@@ -11,6 +11,8 @@ pub const NONCES: &str = "/etc/pve/priv/sddc-pve-seen";
 pub const MAINTENANCE: &str = "/etc/pve/priv/sddc-pve/maintenance";
 /// Records which replication jobs take over from the nodes that are being removed.
 pub const REPLACEMENTS: &str = "/etc/pve/priv/sddc-pve/replacements";
+/// Has a file for each new node that is in HA maintenance mode until it has the disks of the HA guests.
+pub const AWAITING_DISKS: &str = "/etc/pve/priv/sddc-pve/awaiting-disks";
 /// Records that this collection has disarmed HA, and until when.
 pub const HA_DISARMED: &str = "/etc/pve/priv/sddc-pve/ha-disarmed";
 /// Records the host of a quorum device that was temporarily removed while nodes join or leave.

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
+use formats::ceph::DesiredPool;
 use formats::inventory::node_name;
 use formats::network::Network;
 use host::Node;
+use serde::Deserialize;
 use serde_json::Value;
 use tools::ceph;
 
@@ -21,6 +23,8 @@ pub(super) struct Layout {
     monitors: Vec<String>,
     /// The node of each running metadata server, if there is a file system.
     metadata_servers: Option<Vec<String>>,
+    /// The node of each OSD, by its ID.
+    osds: BTreeMap<String, String>,
     groups: BTreeSet<Placement>,
     networks: Vec<Network>,
 }
@@ -29,9 +33,46 @@ pub(super) struct Layout {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Placement {
     pool: String,
+    size: usize,
     min_size: usize,
     /// The node of each replica or chunk.
     nodes: Vec<String>,
+}
+
+/// The fields of the result of `pve_ceph_plan_info` that decide what Ceph survives.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Change {
+    pools: Vec<DesiredPool>,
+    services: BTreeMap<String, Vec<String>>,
+    osd_hosts: Vec<String>,
+    leaving: BTreeMap<String, Leaving>,
+    lost: Vec<String>,
+}
+
+/// What is removed from a node.
+#[derive(Clone, Debug, Deserialize)]
+struct Leaving {
+    osds: Vec<u32>,
+    services: Vec<String>,
+}
+
+impl Change {
+    /// Returns the nodes that run a kind of daemon afterwards.
+    fn nodes_with(&self, service: &str, current: &[String]) -> Vec<String> {
+        let has_service = |services: &[String]| services.iter().any(|other| other == service);
+        let planned = self.services.iter().filter(|(_, services)| has_service(services));
+        let mut nodes: BTreeSet<&String> = planned.map(|(name, _)| name).chain(current).collect();
+        nodes.retain(|name| self.leaving.get(*name).is_none_or(|leaving| !has_service(&leaving.services)));
+        nodes.into_iter().cloned().collect()
+    }
+
+    /// Returns the nodes that have an OSD afterwards.
+    fn nodes_with_osds(&self, current: &BTreeMap<String, String>) -> BTreeSet<String> {
+        let removed: BTreeSet<String> =
+            self.leaving.values().flat_map(|leaving| &leaving.osds).map(u32::to_string).collect();
+        let kept = current.iter().filter(|(id, name)| !removed.contains(*id) && !self.lost.contains(name));
+        kept.map(|(_, name)| name).chain(&self.osd_hosts).cloned().collect()
+    }
 }
 
 impl Layout {
@@ -65,7 +106,13 @@ impl Layout {
             let mut nodes: Vec<String> = acting.filter_map(|id| osds.get(&id.to_string()).cloned()).collect();
             nodes.sort();
             let min_size = pool["min_size"].as_u64()?.try_into().ok()?;
-            placements.insert(Placement { pool: pool["pool_name"].as_str()?.to_owned(), min_size, nodes });
+            let size = pool["size"].as_u64()?.try_into().ok()?;
+            placements.insert(Placement {
+                pool: pool["pool_name"].as_str()?.to_owned(),
+                size,
+                min_size,
+                nodes,
+            });
         }
         let in_quorum = status["quorum_names"].as_array()?.iter();
         let has_filesystem = status["fsmap"]["by_rank"].as_array().is_some_and(|ranks| !ranks.is_empty());
@@ -73,9 +120,42 @@ impl Layout {
             monitor_count: status["monmap"]["num_mons"].as_u64()?.try_into().ok()?,
             monitors: in_quorum.map(|id| monitors.get(&id.to_string()).cloned()).collect::<Option<_>>()?,
             metadata_servers: has_filesystem.then(|| nodes_of("mds").into_values().collect()),
+            osds,
             groups: placements,
             networks: Vec::new(),
         })
+    }
+
+    /// Returns the layout once the change has been made, and Ceph has moved its data. A replica that loses its node is
+    /// assumed to move to a node that has none.
+    pub(super) fn after(self, change: &Change) -> Self {
+        let hosts = change.nodes_with_osds(&self.osds);
+        let mut groups: Vec<Placement> = self.groups.into_iter().collect();
+        for pool in &change.pools {
+            if groups.iter().all(|group| group.pool != pool.name) {
+                groups.push(Placement { pool: pool.name.clone(), size: 3, min_size: 2, nodes: Vec::new() });
+            }
+            for group in groups.iter_mut().filter(|group| group.pool == pool.name) {
+                group.size = pool.size.map_or(group.size, |size| size as usize);
+                group.min_size = pool.min_size.map_or(group.min_size, |size| size as usize);
+            }
+        }
+        for group in &mut groups {
+            group.nodes.retain(|name| hosts.contains(name));
+            let others: Vec<String> =
+                hosts.iter().filter(|name| !group.nodes.contains(name)).cloned().collect();
+            group.nodes.extend(others);
+            group.nodes.truncate(group.size);
+        }
+        let down = self.monitor_count.saturating_sub(self.monitors.len() + change.lost.len());
+        let monitors = change.nodes_with("mon", &self.monitors);
+        Self {
+            monitor_count: monitors.len() + down,
+            monitors,
+            metadata_servers: self.metadata_servers.map(|nodes| change.nodes_with("mds", &nodes)),
+            groups: groups.into_iter().collect(),
+            ..self
+        }
     }
 
     /// Returns whether Ceph's traffic is in this corosync network.

@@ -19,9 +19,9 @@ use tools::{calendar, ceph, quorumtool};
 use super::ceph::Layout;
 use super::recovery::{self, HaGuest};
 use super::votes::Votes;
-use super::{Cause, Obstacle};
+use super::{Cause, Change, Obstacle};
 use crate::eligibility::NodeCapabilities;
-use crate::{Config, recoverable};
+use crate::{Config, awaiting_disks, recoverable};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -43,6 +43,8 @@ pub struct Cluster {
     pub(super) armed: BTreeSet<String>,
     /// The nodes on which HA places no guests.
     pub(super) in_maintenance: BTreeSet<String>,
+    /// Those of them that are new, and still lack disks.
+    pub(super) awaiting_disks: BTreeSet<String>,
     pub(super) guests: Vec<HaGuest>,
     /// Each node's guests that HA does not manage, apart from templates.
     pub(super) unmanaged: BTreeMap<String, Vec<String>>,
@@ -52,6 +54,8 @@ pub struct Cluster {
     pub(super) schedule_gaps: BTreeMap<String, u64>,
     pub(super) ceph: Option<Layout>,
     pub(super) unknown: Vec<String>,
+    /// Whether the state of some replication jobs is unknown.
+    has_unread_replicas: bool,
 }
 
 impl Cluster {
@@ -60,33 +64,95 @@ impl Cluster {
     pub fn read(
         node: &Node,
         facts: &NodeFacts,
-        mut capacities: BTreeMap<String, NodeCapacity>,
+        capacities: BTreeMap<String, NodeCapacity>,
         scope: Scope,
     ) -> anyhow::Result<Self> {
+        Self::read_with(node, facts, capacities, scope, &Change::default())
+    }
+
+    /// Like [`Self::read`], for the state after a change. The member must not leave the cluster.
+    pub fn after(
+        node: &Node,
+        facts: &NodeFacts,
+        capacities: BTreeMap<String, NodeCapacity>,
+        change: &Change,
+    ) -> anyhow::Result<Self> {
+        Self::read_with(node, facts, capacities, Scope::Cluster, change)
+    }
+
+    /// Returns whether a new node is known to have the disks of the HA guests.
+    pub(crate) fn has_disks(&self, name: &str) -> bool {
+        self.votes.membership.online.contains(name)
+            && !self.has_unread_replicas
+            && !awaiting_disks::must_wait(&self.guests, name)
+    }
+
+    fn read_with(
+        node: &Node,
+        facts: &NodeFacts,
+        mut capacities: BTreeMap<String, NodeCapacity>,
+        scope: Scope,
+        change: &Change,
+    ) -> anyhow::Result<Self> {
         let config = facts.cluster.as_ref().with_context(|| format!("{} is not in a cluster", facts.node))?;
-        let quorum =
+        let reported =
             facts.quorum.clone().with_context(|| format!("corosync on {} reports no votes", facts.node))?;
-        let membership =
-            MembershipState::from_facts(&CorosyncConf::parse(&config.text)?, config, quorum.quorate);
-        let votes = read_votes(node, membership)?.with_networks(facts, config.qdevice_host.as_deref());
+        let votes = read_votes(node, facts, config, reported.quorate, change)?;
+        let quorum = if change.affects_votes() { votes.quorum() } else { reported };
         let mut cluster = Self { votes, quorum, ..Self::default() };
         if observe::all_guests(node)?.values().all(Vec::is_empty) {
             return Ok(cluster);
         }
-        let ha = Config::read(node)?;
+        let ha = change.apply_to_ha(Config::read(node)?)?;
         if !ha.resources.is_empty() {
+            let manager = ManagerStatus::read(node)?;
+            cluster.add_maintenance(node, &manager, change)?;
             capacities.entry(facts.node.clone()).or_insert_with(|| facts.into());
             let mut capabilities = NodeCapabilities::read(node, capacities)?;
             cluster.add_replicas(node, &facts.node, &mut capabilities, scope)?;
-            cluster.add_ha_guests(node, config, &ha, capabilities)?;
-            cluster.add_ha_state(node)?;
+            change.apply_to_capacities(&mut capabilities.capacities);
+            cluster.add_ha_guests(node, &change.apply_to_node_list(config), &ha, capabilities, change)?;
+            cluster.update_awaiting_disks(change);
+            cluster.add_ha_state(node, &manager, change)?;
         }
         if scope == Scope::Cluster {
             cluster.add_unmanaged_guests(node, &ha)?;
             cluster.add_schedules(node);
-            cluster.add_ceph(node)?;
+            cluster.add_ceph(node, change)?;
         }
         Ok(cluster)
+    }
+
+    fn add_maintenance(
+        &mut self,
+        node: &Node,
+        manager: &ManagerStatus,
+        change: &Change,
+    ) -> anyhow::Result<()> {
+        let stays = |name: &String| {
+            manager.is_maintenance_requested(name) && !change.ending_maintenance.contains(name)
+        };
+        let names = self.votes.online().map(str::to_owned);
+        self.in_maintenance =
+            names.filter(|name| stays(name) || change.entering_maintenance.contains(name)).collect();
+        self.awaiting_disks = awaiting_disks::nodes(node, manager)?;
+        self.awaiting_disks.retain(|name| self.in_maintenance.contains(name));
+        Ok(())
+    }
+
+    /// A join begins a node's wait for disks, and `pve_ha` ends it.
+    fn update_awaiting_disks(&mut self, change: &Change) {
+        let mut names: Vec<String> = change.joining.iter().map(|joining| joining.name.clone()).collect();
+        names.extend(self.awaiting_disks.iter().filter(|_| change.ha.is_some()).cloned());
+        for name in names {
+            if awaiting_disks::must_wait(&self.guests, &name) {
+                self.in_maintenance.insert(name.clone());
+                self.awaiting_disks.insert(name);
+            } else {
+                self.in_maintenance.remove(&name);
+                self.awaiting_disks.remove(&name);
+            }
+        }
     }
 
     /// Adds the state of the jobs on the members that have not reported it.
@@ -125,7 +191,10 @@ impl Cluster {
             };
             match replicas.and_then(|replicas| replicas::stale(node, &replicas)) {
                 Ok(stale) => capabilities.capacities.entry(member).or_default().stale_replicas = stale,
-                Err(error) => self.unknown.push(format!("the age of the replicas of {member} ({error:#})")),
+                Err(error) => {
+                    self.unknown.push(format!("the age of the replicas of {member} ({error:#})"));
+                    self.has_unread_replicas = true;
+                }
             }
         }
         Ok(())
@@ -136,8 +205,12 @@ impl Cluster {
         node: &Node,
         config: &ClusterConfig,
         ha: &Config,
-        capabilities: NodeCapabilities,
+        mut capabilities: NodeCapabilities,
+        change: &Change,
     ) -> anyhow::Result<()> {
+        let mut resources = recoverable::resources(node, config, ha)?;
+        let in_service = self.votes.online().filter(|name| !self.in_maintenance.contains(*name));
+        change.apply_to_guests(&mut resources, &mut capabilities, &in_service.collect());
         let reported = capabilities.capacities.iter();
         self.memory =
             reported.filter_map(|(name, capacity)| Some((name.clone(), capacity.memory?))).collect();
@@ -145,7 +218,6 @@ impl Cluster {
         let with_storages: BTreeSet<String> = reported.map(|(name, _)| name.clone()).collect();
         let monitors = ceph::monitors(node)?;
         let ceph_storages = LocalCeph { monitors: &monitors }.storages(&capabilities.storages);
-        let resources = recoverable::resources(node, config, ha)?;
         self.guests = recovery::assess(&resources, &ha.placement(), capabilities, &ceph_storages);
 
         let started = || self.guests.iter().filter(|guest| guest.is_started);
@@ -167,17 +239,16 @@ impl Cluster {
         Ok(())
     }
 
-    fn add_ha_state(&mut self, node: &Node) -> anyhow::Result<()> {
-        let manager = ManagerStatus::read(node)?;
-        self.in_maintenance = manager.nodes_in_maintenance().map(str::to_owned).collect();
+    fn add_ha_state(&mut self, node: &Node, manager: &ManagerStatus, change: &Change) -> anyhow::Result<()> {
         for guest in &mut self.guests {
-            guest.unrecovered = unrecovered(&manager, &guest.sid);
+            guest.unrecovered = unrecovered(manager, &guest.sid);
         }
         for name in self.votes.online() {
             // The LRM takes the watchdog as soon as it has seen a new resource.
             let has_resource =
                 |guest: &HaGuest| guest.node == name && guest.is_started && guest.unrecovered.is_none();
-            if lrm::is_armed(node, name, &manager)? || self.guests.iter().any(has_resource) {
+            let keeps_watchdog = !change.evacuates(name) && lrm::is_armed(node, name, manager)?;
+            if keeps_watchdog || self.guests.iter().any(has_resource) {
                 self.armed.insert(name.to_owned());
             }
         }
@@ -213,31 +284,52 @@ impl Cluster {
         }
     }
 
-    fn add_ceph(&mut self, node: &Node) -> anyhow::Result<()> {
+    fn add_ceph(&mut self, node: &Node, change: &Change) -> anyhow::Result<()> {
         let conf = node.pmxcfs().read(ceph::CONF)?.map(|text| formats::ceph::parse_global(&text));
         let Some(conf) = conf.filter(|conf| !conf.monitors.is_empty()) else { return Ok(()) };
         let networks =
             [&conf.public_network, &conf.cluster_network].into_iter().flat_map(|list| list.split(','));
         let networks: Vec<Network> = networks.filter_map(|network| network.trim().parse().ok()).collect();
         match Layout::read(node, networks) {
-            Ok(layout) => self.ceph = Some(layout),
+            Ok(layout) => self.ceph = Some(change.ceph.iter().fold(layout, Layout::after)),
             Err(error) => self.unknown.push(format!("whether Ceph stays writable ({error:#})")),
         }
         Ok(())
     }
 }
 
-/// Adds to the membership on which nodes the quorum device votes.
-pub fn read_votes(node: &Node, membership: MembershipState) -> anyhow::Result<Votes> {
-    let mut votes = Votes::from(membership);
-    if votes.membership.has_qdevice {
-        let flags = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().qdevices;
-        let gets_vote =
-            |nodeid: u32| flags.iter().any(|(id, flags)| *id == nodeid && flags.starts_with("A,V"));
-        let lacking = votes.membership.online_nodes().into_iter().filter(|member| !gets_vote(member.nodeid));
-        votes.without_device = lacking.map(|member| member.name.clone()).collect();
+fn read_votes(
+    node: &Node,
+    facts: &NodeFacts,
+    config: &ClusterConfig,
+    is_quorate: bool,
+    change: &Change,
+) -> anyhow::Result<Votes> {
+    let mut membership = MembershipState::from_facts(&CorosyncConf::parse(&config.text)?, config, is_quorate);
+    change.apply_to_membership(&mut membership);
+    let mut votes = Votes::from(membership).with_networks(facts, config.qdevice_host.as_deref());
+    if change.link_numbers.is_some() {
+        votes.repair_links();
+    }
+    // A playbook that sets up the device verifies its vote on every node.
+    if change.has_quorum_device.is_none() {
+        votes.without_device = nodes_without_device_vote(node, &votes.membership)?;
     }
     Ok(votes)
+}
+
+/// Returns the online nodes that do not get the vote of the cluster's quorum device.
+pub fn nodes_without_device_vote(
+    node: &Node,
+    membership: &MembershipState,
+) -> anyhow::Result<BTreeSet<String>> {
+    if !membership.has_qdevice {
+        return Ok(BTreeSet::new());
+    }
+    let flags = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().qdevices;
+    let gets_vote = |nodeid: u32| flags.iter().any(|(id, flags)| *id == nodeid && flags.starts_with("A,V"));
+    let lacking = membership.online_nodes().into_iter().filter(|member| !gets_vote(member.nodeid));
+    Ok(lacking.map(|member| member.name.clone()).collect())
 }
 
 /// Returns the reason why the manager would not recover a resource (PVE/HA/Manager.pm, `manage`).

@@ -2,7 +2,9 @@
 //! I/O: `cluster.rs` reads the facts.
 
 mod ceph;
+mod change;
 mod cluster;
+mod protection;
 pub(crate) mod recovery;
 mod text;
 pub mod votes;
@@ -12,8 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use result_docs::Documented;
 use serde::Serialize;
 
+use crate::awaiting_disks;
 pub use crate::eligibility::Cause;
-pub use cluster::{Cluster, Scope, read_votes};
+pub use change::{Change, HaChange, JoiningNode};
+pub use cluster::{Cluster, Scope, nodes_without_device_vote};
+pub use protection::{Protection, Risks};
 use recovery::HaGuest;
 pub use text::describe_failures;
 use votes::CorosyncNetwork;
@@ -31,6 +36,9 @@ pub struct Forecast {
     /// The outcome of the loss of each corosync network.
     #[result(kind = Dict)]
     pub networks: Vec<Outcome>,
+    /// The new nodes that are in HA maintenance mode until they have the disks of the HA guests.
+    #[result(sample = ["pve3"])]
+    pub awaiting_disks: Vec<String>,
     /// What could not be taken into account.
     #[result(sample = ["the memory, bridges, CPUs and local files of pve2"])]
     pub unknown: Vec<String>,
@@ -100,8 +108,14 @@ pub fn predict(cluster: &Cluster) -> Forecast {
     let nodes: Vec<Outcome> = cluster.votes.online().map(|name| without_node(cluster, name)).collect();
     let networks = cluster.votes.networks.iter().map(|network| without_network(cluster, network)).collect();
     let is_protected = !nodes.is_empty() && nodes.iter().all(|outcome| outcome.survives == Some(true));
-    let mut forecast =
-        Forecast { summary: String::new(), is_protected, nodes, networks, unknown: cluster.unknown.clone() };
+    let mut forecast = Forecast {
+        summary: String::new(),
+        is_protected,
+        nodes,
+        networks,
+        awaiting_disks: cluster.awaiting_disks.iter().cloned().collect(),
+        unknown: cluster.unknown.clone(),
+    };
     forecast.summary = text::summary(cluster, &forecast);
     forecast
 }
@@ -203,7 +217,10 @@ impl Failure<'_> {
                     }
                     restarts.entry(nodes).or_default().push(guest.sid.clone());
                 }
-                placement => reasons.extend(placement.err().unwrap_or_default()),
+                Ok(_) => {}
+                Err(found) => {
+                    reasons.extend(self.lack_of_disks(cluster, guest, &targets).map_or(found, Vec::from))
+                }
             }
             for reason in reasons {
                 obstacles.add(reason, &guest.sid);
@@ -215,6 +232,21 @@ impl Failure<'_> {
             nodes: nodes.into_iter().map(str::to_owned).collect(),
         };
         outcome.restarts = restarts.into_iter().map(restart).collect();
+    }
+
+    /// Returns the obstacle of a guest whose only remaining nodes are new ones that still wait for disks.
+    fn lack_of_disks(
+        &self,
+        cluster: &Cluster,
+        guest: &HaGuest,
+        in_service: &[&str],
+    ) -> Option<[Obstacle; 1]> {
+        let is_target = |name: &&str| guest.targets.contains_key(*name);
+        let waiting = self.quorate.iter().copied().filter(|name| cluster.awaiting_disks.contains(*name));
+        let waiting: Vec<&str> = waiting.filter(is_target).collect();
+        let reason = format!("HA may not use {} before the guests' disks are there", text::list(&waiting));
+        (!waiting.is_empty() && !in_service.iter().any(is_target))
+            .then(|| [Obstacle::new(Cause::Replica, reason, awaiting_disks::REMEDY)])
     }
 }
 

@@ -28,6 +28,8 @@ pub(crate) struct HaGuest {
     pub(crate) memory: u64,
     /// The pool of each of its volumes on the cluster's own Ceph, or `None` for a volume on CephFS.
     pub(crate) ceph_pools: Vec<Option<String>>,
+    /// Whether it has disks that replication copies.
+    is_replicable: bool,
     /// The first of the guests that the rules keep on the same node as this one, including itself.
     group: String,
     /// The options in its configuration that this release does not know.
@@ -95,6 +97,7 @@ pub(crate) fn assess(
             is_started: resource.resource.state() == "started",
             memory: config.memory,
             ceph_pools: config.volumes.iter().filter_map(|volume| ceph_pool(&volume.storage)).collect(),
+            is_replicable: needs_replica,
             group: colocated.first().cloned().unwrap_or_default(),
             unknown_keys: config.unknown_keys.clone(),
             targets: resource.targets.iter().map(target).collect(),
@@ -149,6 +152,16 @@ pub(crate) fn place<'g, 'n>(
 }
 
 impl HaGuest {
+    /// Returns whether the node lacks disks that it could get. A guest whose disks cannot be on any other node is no reason
+    /// to keep HA from using this one.
+    pub(crate) fn awaits_disks_on(&self, name: &str) -> bool {
+        let lacks_disks = |target: &Target| {
+            target.missing.iter().any(|missing| matches!(missing.cause, Cause::Storage | Cause::Replica))
+        };
+        self.targets.get(name).is_some_and(lacks_disks)
+            && (self.is_replicable || !self.targets.values().all(lacks_disks))
+    }
+
     /// Applies the rules. `placed` has the new node of each guest that has already been recovered.
     fn candidates<'n>(&self, available: &[&'n str], placed: &BTreeMap<&str, &str>) -> Placement<'n> {
         let refusal = |cause, reason: String, remedy: &str| Err(vec![Obstacle::new(cause, reason, remedy)]);

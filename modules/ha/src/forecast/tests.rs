@@ -1,5 +1,7 @@
 //! Tests the forecast on a fake member, from the files of Proxmox VE to the words.
 
+mod changes;
+
 use std::time::Duration;
 
 use fake::Fake;
@@ -293,33 +295,32 @@ fn loss_of_a_network_resets_the_nodes_that_have_no_other_link() {
     assert_eq!(outcomes(pair_with_device(1, "192.0.2.1")), json!([[first, null, []]]));
 }
 
+/// Returns a member of three nodes whose pool `vms` has these placement groups, with these monitors in quorum.
+fn with_ceph(acting: &[&[u32]], quorum: &[&str]) -> Fake {
+    let fake = member(&[1, 1, 1]);
+    add_resources(
+        &fake,
+        &[(100, "pve1", "scsi0: vms:vm-100-disk-0\n"), (101, "pve1", "scsi0: fast:vm-101-disk-0\n")],
+    );
+    fake.write("/etc/pve/ceph.conf", "[global]\n\tmon_host = 10.88.0.11\n\tpublic_network = 10.88.0.11/24\n");
+    let daemons = json!({"mon": {"pve1": ["a"], "pve2": ["b"], "pve3.example": ["c"]},
+                             "osd": {"pve1": [0, 3], "pve2": [1], "pve3.example": [2]}});
+    let groups: Vec<Value> = acting.iter().map(|acting| json!({"pgid": "2.1f", "acting": acting})).collect();
+    for (query, answer) in [
+        ("status", json!({"quorum_names": quorum, "monmap": {"num_mons": 3}})),
+        ("node ls", daemons),
+        ("osd pool ls detail", json!([{"pool_id": 2, "pool_name": "vms", "size": 3, "min_size": 2}])),
+        ("pg dump pgs_brief", json!({"pg_stats": groups})),
+    ] {
+        let line = format!("ceph --conf /etc/pve/ceph.conf --connect-timeout 10 {query} --format json");
+        fake.answer(&line, 0, &answer.to_string());
+    }
+    fake
+}
+
 #[test]
 fn ceph_needs_its_monitors_and_enough_replicas() {
-    let with_groups = |acting: &[&[u32]], quorum: &[&str]| {
-        let fake = member(&[1, 1, 1]);
-        add_resources(
-            &fake,
-            &[(100, "pve1", "scsi0: vms:vm-100-disk-0\n"), (101, "pve1", "scsi0: fast:vm-101-disk-0\n")],
-        );
-        fake.write(
-            "/etc/pve/ceph.conf",
-            "[global]\n\tmon_host = 10.88.0.11\n\tpublic_network = 10.88.0.11/24\n",
-        );
-        let daemons = json!({"mon": {"pve1": ["a"], "pve2": ["b"], "pve3.example": ["c"]},
-                             "osd": {"pve1": [0, 3], "pve2": [1], "pve3.example": [2]}});
-        let groups: Vec<Value> =
-            acting.iter().map(|acting| json!({"pgid": "2.1f", "acting": acting})).collect();
-        for (query, answer) in [
-            ("status", json!({"quorum_names": quorum, "monmap": {"num_mons": 3}})),
-            ("node ls", daemons),
-            ("osd pool ls detail", json!([{"pool_id": 2, "pool_name": "vms", "min_size": 2}])),
-            ("pg dump pgs_brief", json!({"pg_stats": groups})),
-        ] {
-            let line = format!("ceph --conf /etc/pve/ceph.conf --connect-timeout 10 {query} --format json");
-            fake.answer(&line, 0, &answer.to_string());
-        }
-        forecast(&fake)
-    };
+    let with_groups = |acting: &[&[u32]], quorum: &[&str]| forecast(&with_ceph(acting, quorum));
     let writable =
         |outcomes: &[Outcome]| json!(outcomes.iter().map(|each| each.is_ceph_writable).collect::<Vec<_>>());
     let healthy = with_groups(&[&[0, 1, 2]], &["a", "b", "c"]);

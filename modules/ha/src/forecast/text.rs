@@ -112,6 +112,7 @@ impl Forecast {
             return Vec::new();
         }
         let mut lines = self.obstacles_with_remedies();
+        lines.extend(self.describe_awaiting_disks());
         let networks = |survives: Option<bool>| -> Vec<&str> {
             let outcomes = self.networks.iter().filter(|outcome| outcome.survives == survives);
             outcomes.map(|outcome| outcome.lost.as_str()).collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use formats::corosync_conf::ConfNode;
-use formats::facts::NodeFacts;
+use formats::facts::{NodeFacts, Quorum};
 use formats::network::Network;
 use formats::votequorum::{self, Options};
 use observe::membership_state::MembershipState;
@@ -59,6 +59,25 @@ impl Votes {
         self.networks = networks.into_values().collect();
         self.device_network = qnetd_host.and_then(|host| network_of(facts, host));
         self
+    }
+
+    /// Assumes that every link works.
+    pub(crate) fn repair_links(&mut self) {
+        self.down_links.clear();
+    }
+
+    /// Calculates the votes that corosync would report.
+    pub(crate) fn quorum(&self) -> Quorum {
+        let nodes = &self.membership.nodes;
+        let online = self.membership.online_nodes();
+        let options = self.options(self.without_device.is_empty());
+        Quorum {
+            quorate: self.membership.is_quorate,
+            expected_votes: options.expected(nodes),
+            total_votes: votequorum::votes(online.iter().copied()) + options.device_votes(nodes),
+            quorum: options.quorum(nodes, online.len()),
+            members: online.iter().map(|node| node.nodeid).collect(),
+        }
     }
 
     /// Returns the names of the nodes that are online.

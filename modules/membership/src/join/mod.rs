@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{LOCAL_CONF, LinkAddress};
+use ha::awaiting_disks;
 use host::Node;
 use host::https::Fingerprint;
 use operation::RemoteRollback;
@@ -313,6 +314,11 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
     // The node is a member even if this fails, and the `sdn-loaded` check repeats the warning.
     if let Err(error) = tools::sdn::load(run.node) {
         run.warn(format!("{error:#}"));
+    }
+    match awaiting_disks::after_join(run.node, name) {
+        Ok(None) => {}
+        Ok(Some(notice)) => run.warn(notice),
+        Err(error) => run.warn(awaiting_disks::describe_failure(name, &error)),
     }
     // This comes last, so that the guests start on a fully joined node.
     restart::after_reboot(run);

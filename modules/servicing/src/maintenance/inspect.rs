@@ -102,7 +102,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
     Ok(Facts {
         leftover_drives: leftover_drives::find(node, &local_guests, &capabilities, &targets),
         guests: local_guests,
-        without_device: ha::forecast::read_votes(node, membership.clone())?.without_device,
+        without_device: ha::forecast::nodes_without_device_vote(node, &membership)?,
         membership,
         // This includes nodes that the administrator has put into HA maintenance mode directly.
         in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),

@@ -10,6 +10,7 @@ use formats::corosync_conf::LinkAddress;
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::{DesiredNode, NodeWithFacts};
+use ha::forecast::Change;
 use host::https::Fingerprint;
 use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
@@ -64,6 +65,10 @@ pub(crate) struct Plan {
     pub absent: Vec<String>,
     /// The number of node failures that the cluster tolerates once all nodes have joined.
     pub tolerated_failures: Option<usize>,
+    /// The joins as the forecast needs them, if the cluster has HA resources.
+    pub ha_change: Option<Change>,
+    /// Whether the joins make a pair that has HA resources and no quorum device.
+    pub needs_qdevice: bool,
 }
 
 /// What the run does next. The role has one conditional task for each phase, in this order, so a run never returns to
@@ -199,6 +204,7 @@ impl Plan {
             facts: Vec::new(),
             expected_members: self.expected_members.clone(),
             absent: self.absent.clone(),
+            ha_change: None,
             ..*self
         }
     }

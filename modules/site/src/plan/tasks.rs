@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Returns;
+use ha::forecast::Change;
 use membership::plan::DeviceOutcome;
 use membership::preflight::Purpose;
 use serde_json::{Value, json};
@@ -33,6 +34,11 @@ pub struct Tasks {
     /// What happens to the quorum device after the joins.
     #[result(kind = Str, returned = "with a plan that removes the quorum device first")]
     qdevice_outcome: Option<DeviceOutcome>,
+    /// The joins, for M(sddc.pve.pve_protection_info).
+    #[result(kind = Dict, returned = "with a plan that adds nodes to a cluster with HA resources")]
+    change: Option<Change>,
+    /// Whether the joins make a pair that has HA resources and no quorum device.
+    needs_qdevice: bool,
     /// Whether a node has failed to join.
     has_failed_join: bool,
     /// The hosts that join with root's password.
@@ -104,6 +110,8 @@ impl Plan {
             primary_host: self.primary().map(|host_plan| host_plan.host.clone()),
             batches: self.batches.clone(),
             qdevice_outcome: self.qdevice_outcome,
+            change: self.ha_change.clone(),
+            needs_qdevice: self.needs_qdevice,
             has_failed_join: self.host_plans.iter().any(|host_plan| host_plan.failure().is_some()),
             needs_password: hosts_where(&HostPlan::needs_password),
             tests_login: hosts_where(&|host_plan| host_plan.login().is_some()),

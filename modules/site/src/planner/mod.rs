@@ -5,6 +5,7 @@ mod addresses;
 mod guests;
 mod host_plan;
 mod hosts;
+mod joins_with_ha;
 mod obstacles;
 mod preview;
 mod spelling;
@@ -115,7 +116,10 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Output, Failure> {
     }
     let probes_links =
         |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_probe);
+    let ha_change = joins_with_ha::change(&hosts, &cluster_plan);
     let plan = Plan {
+        needs_qdevice: ha_change.is_some() && joins_with_ha::makes_pair_without_device(&cluster_plan),
+        ha_change,
         cluster_name: cluster_name.clone(),
         phase: phase(&context, &host_plans),
         has_updated_stale_member: context.has_updated_stale_member,

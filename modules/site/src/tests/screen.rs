@@ -198,9 +198,13 @@ fn failure_tolerance_reflects_votes_and_quorum_options() {
 #[test]
 fn summary_begins_with_unprotected_guests_and_ends_with_their_remedy() {
     let text = summary(run_validation, |facts| facts["ha"]["resources"] = json!(["vm:100"]));
-    assert_eq!(headline(&text), "The cluster oracle is healthy, but some HA guests are unprotected.");
+    assert_eq!(headline(&text), "The cluster oracle is healthy, but not protected against every failure.");
+    assert!(
+        text.lines().nth(1).unwrap().starts_with("  Unprotected:    if pve1 fails, vm:100 could"),
+        "{text}"
+    );
     assert!(text.contains("not the failure of pve1: vm:100 could stay down"), "{text}");
-    assert!(text.contains("To protect them, add the node's disks to pve_zfs_disks"), "{text}");
+    assert!(text.contains("For protection, add the node's disks to pve_zfs_disks"), "{text}");
 }
 
 #[test]

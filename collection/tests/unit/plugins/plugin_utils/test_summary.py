@@ -59,6 +59,34 @@ def test_changes_are_followed_by_the_later_validation_and_the_next_step():
     assert summary() == ["nothing was changed."]
 
 
+def protection(*unprotected):
+    advice = "Add a device." if unprotected else ""
+    return {"protection": {"unprotected": list(unprotected), "advice": advice}}
+
+
+def test_summary_begins_with_what_the_last_forecast_found_unprotected():
+    record([protection("predicted")], module="pve_protection_info")
+    record([CHANGE])
+    record([protection("if a fails, quorum is lost")], module="pve_protection_info")
+    assert summary(next="Rest.") == [
+        "changes were made.",
+        "  Unprotected: if a fails, quorum is lost",
+        "  Changes:     a: done",
+        "  Next:        Add a device. Rest.",
+    ]
+    record([protection("predicted"), protection()], module="pve_protection_info")
+    assert summary() == ["nothing was changed."]
+
+
+def test_prediction_is_shown_in_check_mode_but_not_for_an_unfinished_change():
+    record([protection("predicted"), CHANGE], check_mode=True)
+    lines = summary(check_mode=True)
+    assert lines[1] == "  Unprotected: predicted"
+    assert lines[-1].endswith("without --check. Add a device.")
+    record([protection("predicted")])
+    assert "predicted" not in "".join(summary(stopped=True))
+
+
 def test_validation_is_not_quoted_if_it_is_outdated_or_failed_anywhere():
     record([{"msg": "healthy"}], module="pve_cluster_validate")
     record([CHANGE], run_once=True)

@@ -16,7 +16,9 @@ use module_support::steps::Steps;
 use observe::gather::gather;
 use tools::names;
 
+use crate::awaiting_disks;
 use crate::checks::{CHECKS, CLUSTER_CHECKS, REPLICATION_CHECK, Subject};
+use crate::forecast::HaChange;
 use crate::replication::FirstCopy;
 use crate::{Config, DesiredConfig, Plan, eligibility, partial, recoverable, replication};
 use spec::{Args, Output, Resume};
@@ -64,7 +66,7 @@ fn check_and_apply(
     {
         ensure_negative_node_affinity_supported(node, args)?;
     }
-    let Assessment { checks, replication, data_loss } =
+    let Assessment { checks, replication, data_loss, ready_nodes } =
         steps.attempt(node, "run the checks", || assess(node, args, &plan))?;
     let refusals = fatal_lines(&checks);
     // Failed checks do not block changes that only remove resources and rules or scale HA back.
@@ -84,7 +86,8 @@ fn check_and_apply(
     }
     let mut resume = args.resume.clone().unwrap_or_else(|| {
         let copies = replication.copies.iter().map(|copy| copy.description.clone());
-        Resume { did: copies.chain(ha_changes(&plan)).collect(), ..Resume::default() }
+        let releases = ready_nodes.iter().map(|name| describe_release(name));
+        Resume { did: copies.chain(ha_changes(&plan)).chain(releases).collect(), ..Resume::default() }
     });
     if !check_mode {
         let progress = apply(node, args, desired, (&plan, &replication), &mut resume, steps)
@@ -94,6 +97,7 @@ fn check_and_apply(
                 Outcome::changed(progress).returning(Output { resume: Some(resume), ..Output::default() })
             );
         }
+        release(node, args, &ready_nodes, steps).map_err(|error| with_done(error, &resume.done))?;
     }
     let changes = resume.did;
     let msg = match (changes.is_empty(), check_mode) {
@@ -213,6 +217,19 @@ fn replicate(
     })
 }
 
+fn describe_release(name: &str) -> String {
+    format!("end the HA maintenance mode of the new node {name}")
+}
+
+/// Lets HA use the new nodes that have got the guests' disks.
+fn release(node: &Node, args: &Args, names: &[String], steps: &mut Steps) -> anyhow::Result<()> {
+    for name in names {
+        let release = || awaiting_disks::release(node, name);
+        audited(node, args, "let HA use a new node", &[describe_release(name)], steps, release)?;
+    }
+    awaiting_disks::forget_ended(node)
+}
+
 /// Adds the changes that were made before a failure to its message.
 fn with_done(error: anyhow::Error, done: &[String]) -> anyhow::Error {
     if done.is_empty() {
@@ -263,6 +280,8 @@ struct Assessment {
     checks: Vec<Finding>,
     replication: replication::Plan,
     data_loss: Option<String>,
+    /// The new nodes that HA may use afterwards.
+    ready_nodes: Vec<String>,
 }
 
 /// Plans the replication, and runs all HA checks against the planned configuration.
@@ -279,6 +298,12 @@ fn assess(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Assessment> {
     };
     let (mut capacities, new_jobs) = (eligibility::capacities(&args.nodes), replication.new_jobs());
     replication.update(node, &mut capacities)?;
+    let change = HaChange {
+        resources: args.resources.clone(),
+        rules: args.rules.clone(),
+        replication_schedule: args.replicate.then(|| args.replication_schedule.clone()),
+    };
+    let ready_nodes = awaiting_disks::ready(node, &facts, &capacities, change)?;
     let subject = Subject {
         node,
         facts: &facts,
@@ -307,7 +332,7 @@ fn assess(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Assessment> {
     } else {
         None
     };
-    Ok(Assessment { checks: findings, replication, data_loss })
+    Ok(Assessment { checks: findings, replication, data_loss, ready_nodes })
 }
 
 fn diffs(before: &Config, after: &Config) -> Vec<Diff> {

@@ -11,6 +11,7 @@ use module_support::audit::Entry;
 use module_support::steps::{Steps, WorkResult};
 use tools::names;
 
+use crate::awaiting_disks;
 use crate::disarm::{self, Disarmed};
 use spec::{Args, Output, State};
 
@@ -103,6 +104,7 @@ fn rearm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> Wo
         return Ok(Outcome::unchanged("HA has not been disarmed by this collection")
             .returning(Output { disarmed: false }));
     }
+    steps.warnings.extend(awaiting_disks::after_arming(node));
     let entry = Entry {
         result: "succeeded".to_owned(),
         ..audit_entry(args, "arm_high_availability", steps.elapsed(node))

@@ -247,7 +247,7 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
         node.remove(path)?;
     }
     // A join token from the old cluster would grant access to a new cluster with the same name.
-    for path in [paths::TOKENS, paths::MAINTENANCE, paths::REPLACEMENTS, NONCES] {
+    for path in [paths::TOKENS, paths::MAINTENANCE, paths::REPLACEMENTS, paths::AWAITING_DISKS, NONCES] {
         remove_tree(node, path)?;
     }
     node.remove(revoked_keys::RECORD_PATH)?;
