@@ -63,6 +63,11 @@ __pve_current_members: >-
 # False if this node's facts show that the cluster has no HA resources.
 __pve_may_use_ha: "{{ __pve_info.info.ha.resources | default(['unknown']) | length > 0 }}"
 
+# Whether the inventory names a QNetd host, and does not rule out a quorum device.
+__pve_has_qnetd: >-
+  {{ pve_qdevice_state | default('present') == 'present' and
+  (pve_qdevice_host is defined or groups[pve_qdevice_group | default('qnetd')] | default([]) | length > 0) }}
+
 # Whether the output format is YAML. To be readable, multiple lines must be printed as one string in YAML and as a list in JSON.
 __pve_is_yaml: "{{ lookup('ansible.builtin.config', 'result_format', plugin_type='callback', plugin_name='default') == 'yaml' }}"
 

@@ -30,7 +30,7 @@
     returns: "{{ __pve_leave_returns | default(false) }}"
     migrate: "{{ pve_leave_migrate }}"
     guests: "{{ __pve_leave_kept }}"
-    has_qnetd: "{{ __pve_leave_has_qnetd }}"
+    has_qnetd: "{{ __pve_has_qnetd }}"
     excluded: "{{ groups[pve_group] | difference(ansible_play_hosts_all) }}"
     ignore: "{{ query('sddc.pve.ignored', 'removal', pve_leave_ignore, about=pve_leave_nodes | map('extract', __pve_found) | list) }}"
     disarm: "{{ pve_ha_disarm }}"
@@ -101,6 +101,12 @@
   run_once: true
   when: __pve_leave_unknown | length > 0
 
+- name: Gather each node's capacity for guests
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: capacity
+  when: __pve_leave_plan.moving | length > 0 or __pve_leave_uses_ha
+
 - name: Plan where the guests and replicas go
   ansible.builtin.include_tasks: plan_guests.yml
   when: __pve_leave_affects_guests
@@ -131,6 +137,19 @@
     __pve_qdevice_leaving: "{{ __pve_leave_names }}"
     __pve_qdevice_staying: "{{ __pve_leave_members }}"
   when: __pve_leave_plan.adds_device
+
+- name: Predict which failures the cluster survives afterwards
+  ansible.builtin.include_role:
+    name: sddc.pve.inventory
+    tasks_from: predict
+  vars:
+    __pve_change:
+      leaving: "{{ __pve_leave_names }}"
+      has_quorum_device: "{{ __pve_leave_plan.has_device if __pve_leave_plan.adds_device or __pve_leave_plan.device is string else none }}"
+      moves: "{{ __pve_leave_guest_plan.moves | default([]) | items2dict(key_name='vmid', value_name='to') }}"
+      new_jobs: "{{ __pve_leave_guest_plan.jobs | default([]) }}"
+    __pve_staying_member: "{{ __pve_leave_member_host }}"
+  when: not __pve_leave_returns | default(false)
 
 # The validation would reject these problems after the removal.
 - name: Check that the remaining members are healthy

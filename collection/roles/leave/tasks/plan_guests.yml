@@ -1,10 +1,4 @@
 ---
-- name: Gather each node's capacity for guests
-  ansible.builtin.include_role:
-    name: sddc.pve.inventory
-    tasks_from: capacity
-  when: __pve_leave_plan.moving | length > 0
-
 - name: Check whether the guests and replicas can be moved
   sddc.pve.pve_retire:
     cluster_name: "{{ cluster_name }}"

@@ -35,6 +35,9 @@ __pve_leave_unreachable: "{{ __pve_leave_plan.turns | rejectattr('host') | map(a
 __pve_leave_failovers: "{{ __pve_leave_replicas.guests | default([]) }}"
 __pve_leave_failover_hint: To start guests from their newest replicas, list their IDs in pve_failover_guests. Newer data is lost.
 
+__pve_leave_uses_ha: >-
+  {{ not __pve_leave_returns | default(false) and hostvars[__pve_leave_member_host].__pve_info.info.ha.resources | length > 0 }}
+
 __pve_leave_kept: "{{ [pve_leave_guests] | flatten | join(',') | split(',') | select | list }}"
 # Whether guests are moved or get other replicas. If so, __pve_leave_guest_plan has the plan.
 __pve_leave_affects_guests: >-
@@ -42,6 +45,3 @@ __pve_leave_affects_guests: >-
   and (__pve_leave_check.has_replicas | default(false) or (__pve_leave_plan.moving + __pve_leave_failovers) | length > 0) }}
 __pve_leave_guest_ignores: >-
   {{ query('sddc.pve.ignored', 'removal', pve_leave_ignore, about=__pve_leave_names) + query('sddc.pve.ignored', 'maintenance', about=__pve_leave_names) }}
-
-__pve_leave_has_qnetd: >-
-  {{ pve_qdevice_state == 'present' and (pve_qdevice_host is defined or groups[pve_qdevice_group] | default([]) | length > 0) }}

@@ -38,6 +38,8 @@ pub struct Change {
     /// The new node of each guest, by its ID. Any other HA guest on a node that leaves or enters maintenance is assumed to
     /// move to the suitable node with the most memory.
     pub moves: BTreeMap<u32, String>,
+    /// The replication jobs that are added before the guests move.
+    pub new_jobs: Vec<NewJob>,
     /// The arguments of `pve_ha`.
     pub ha: Option<HaChange>,
     /// The plan for Ceph.
@@ -56,6 +58,20 @@ pub struct JoiningNode {
     pub votes: u32,
     /// Its address on each link.
     pub links: BTreeMap<u8, String>,
+}
+
+/// A replication job that is added.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct NewJob {
+    vmid: u32,
+    target: String,
+    schedule: String,
+}
+
+impl From<NewJob> for Job {
+    fn from(NewJob { vmid, target, schedule }: NewJob) -> Self {
+        Self { vmid, target, schedule, is_enabled: true, ..Self::default() }
+    }
 }
 
 /// A change of the HA configuration.
@@ -149,6 +165,7 @@ impl Change {
         if let Some(schedule) = self.replication_schedule() {
             add_missing_jobs(guests, &mut capabilities.jobs, schedule);
         }
+        capabilities.jobs.extend(self.new_jobs.iter().cloned().map(Job::from));
         let mut moved: BTreeMap<u32, (String, String)> = BTreeMap::new();
         for guest in guests.iter_mut().filter(|guest| self.evacuates(&guest.current_node)) {
             let planned = self.moves.get(&guest.vmid).cloned();
@@ -181,13 +198,9 @@ fn add_missing_jobs(guests: &[RecoverableResource<'_>], jobs: &mut Vec<Job>, sch
     let existing: BTreeSet<(u32, String)> = jobs.iter().map(|job| (job.vmid, job.target.clone())).collect();
     for guest in guests {
         let lacking = guest.targets.iter().filter(|name| !existing.contains(&(guest.vmid, (*name).clone())));
-        jobs.extend(lacking.map(|name| Job {
-            vmid: guest.vmid,
-            target: name.clone(),
-            schedule: schedule.to_owned(),
-            is_enabled: true,
-            ..Job::default()
-        }));
+        let job =
+            |name: &String| NewJob { vmid: guest.vmid, target: name.clone(), schedule: schedule.to_owned() };
+        jobs.extend(lacking.map(job).map(Job::from));
     }
 }
 

@@ -7,10 +7,12 @@ use formats::check::{Check, names_node};
 use formats::facts::ClusterConfig;
 use formats::finding::Finding;
 use formats::replication::{self, Job};
+use ha::awaiting_disks;
 use host::Node;
 use observe::replicas;
 use servicing::{maintenance, outage};
 use tools::guests::{self, Kind};
+use tools::lrm::ManagerStatus;
 
 use crate::ignoring::NODE_OFF;
 
@@ -57,7 +59,18 @@ fn no_maintenance(&Subject { node, cluster, .. }: &Subject<'_>) -> anyhow::Resul
     let mut names: BTreeSet<String> = maintenance::in_maintenance(node)?.into_iter().collect();
     names.extend(out_of_service.iter().cloned());
     names.retain(|name| cluster.node(name).is_some());
-    let Some(first) = names.first() else { return Finding::passed("all nodes are in service") };
+    if names.is_empty() {
+        return Finding::passed("all nodes are in service");
+    }
+    let awaiting_disks = awaiting_disks::nodes(node, &ManagerStatus::read(node)?)?;
+    let Some(first) = names.difference(&awaiting_disks).next() else {
+        let names: Vec<String> = names.into_iter().collect();
+        let problem = format!(
+            "HA keeps {} in maintenance mode until the disks of its guests are there",
+            names.join(", ")
+        );
+        return Finding::failed_due_to(problem, awaiting_disks::REMEDY.to_owned(), names);
+    };
     let describe = |name: &String| {
         if out_of_service.contains(name) {
             format!("{name} is in maintenance")

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use formats::etc_pve::{self, Kind, Subject, Syntax};
 use formats::{encoding, known_hosts, replication, text};
-use host::paths::{MAINTENANCE, NONCES, REPLACEMENTS};
+use host::paths::{AWAITING_DISKS, MAINTENANCE, NONCES, REPLACEMENTS};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 
@@ -81,7 +81,8 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
     // A node that rejoins keeps its maintenance, and its place in the configuration of the cluster.
     let directories = [MAINTENANCE, REPLACEMENTS].into_iter().filter(|_| !request.rejoins);
     let records = directories.map(|directory| format!("{directory}/{name}.json"));
-    let records = [format!("{NONCES}/{name}")].into_iter().chain(records);
+    let awaiting_disks = (!request.rejoins).then(|| format!("{AWAITING_DISKS}/{name}"));
+    let records = [format!("{NONCES}/{name}")].into_iter().chain(records).chain(awaiting_disks);
     leftovers.records = records.filter(|path| node.exists(path)).collect();
     let hosts: Vec<String> =
         std::iter::once(name).chain(addresses.iter().map(String::as_str)).map(str::to_owned).collect();
