@@ -123,7 +123,8 @@ fn documented_ignorable_refusals_match_the_code() {
     let ignorable = |table: &[Check]| -> BTreeSet<&'static str> {
         table.iter().filter(|check| !check.is_mandatory).map(|check| check.id).collect()
     };
-    let removal_ids = BTreeSet::from(membership::leave::removal::IGNORABLE);
+    // `pve_retire` makes the check of the backup jobs.
+    let removal_ids = membership::leave::removal::IGNORABLE.into_iter().chain(["backup-job"]).collect();
     assert_eq!(ignorable(membership::leave::removal::REFUSALS), removal_ids);
 
     let page = ansible_module::docs::documentation(servicing::modules::pve_maintenance::MODULE.spec, "");

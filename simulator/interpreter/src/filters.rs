@@ -29,8 +29,11 @@ pub fn environment() -> Environment<'static> {
     env.add_filter("dict2items", |map: Value| -> Result {
         Ok(entries(&map)?.into_iter().map(|(key, value)| context! { key, value }).collect())
     });
-    env.add_filter("items2dict", |list: Value| -> Result {
-        Ok(items(&list)?.iter().map(|item| (get(item, "key"), get(item, "value"))).collect())
+    env.add_filter("items2dict", |list: Value, options: Kwargs| -> Result {
+        let key = options.get::<Option<&str>>("key_name")?.unwrap_or("key");
+        let value = options.get::<Option<&str>>("value_name")?.unwrap_or("value");
+        options.assert_all_used()?;
+        Ok(items(&list)?.iter().map(|item| (get(item, key), get(item, value))).collect())
     });
     env.add_filter("combine", |left: Value, right: Value| -> Result {
         Ok(entries(&left)?.into_iter().chain(entries(&right)?).collect())

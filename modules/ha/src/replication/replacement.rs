@@ -13,13 +13,12 @@ use host::paths::REPLACEMENTS;
 use host::{Deadline, FileMode, Node, Progress};
 use observe::replicas;
 use operation::cluster_lock::ClusterLock;
-use serde::{Deserialize, Serialize};
 use tools::guests::{self, Kind};
 use tools::zfs;
 
 use super::{Demand, Members, Plan, Planner, RecoverableResource, unsupported_volumes};
 use crate::Config;
-use crate::first_copy::{self, Measurement};
+pub use crate::first_copy::Waiting;
 
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,15 +26,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The ID of the job that takes over a leaving node's copy, by guest. Without this record, a repeated run could not tell
 /// that job from one that the guest has always had, and would add another.
 type Record = BTreeMap<u32, String>;
-
-/// The state of the wait for the first runs, which outlives an interim result.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub struct Waiting {
-    /// Why the wait was given up.
-    pub failures: BTreeMap<String, String>,
-    postponed: BTreeSet<String>,
-    progress: Measurement,
-}
 
 /// The nodes that leave, and what happens to their guests.
 #[derive(Clone, Copy)]
@@ -313,8 +303,7 @@ impl Replacements {
             node.write(&record_path(replaced_node), &serde_json::to_vec(&record)?, FileMode::Private)?;
         }
         edit_jobs(node, |content| self.with_new_jobs(content))?;
-        waiting.postponed = first_copy::retry_failed(node, &self.plan.copies)?;
-        Ok(())
+        waiting.retry_failed(node, &self.plan.copies)
     }
 
     /// Waits for the first runs. Returns a description of the progress if they are still running after `interim`. The
@@ -326,13 +315,7 @@ impl Replacements {
         stall_timeout: Duration,
         interim: Option<Duration>,
     ) -> anyhow::Result<Option<String>> {
-        let Waiting { failures, postponed, progress } = waiting;
-        first_copy::wait(node, &self.plan.copies, postponed, progress, stall_timeout, interim).or_else(
-            |error| {
-                failures.insert(String::new(), format!("{error:#}"));
-                Ok(None)
-            },
-        )
+        waiting.wait(node, &self.plan.copies, stall_timeout, interim)
     }
 }
 

@@ -150,6 +150,7 @@ fn version_1_copies_are_pruned_before_newer_ones() {
         former_names: Vec::new(),
         leaves_ceph: false,
         storages: Vec::new(),
+        drops_replication: false,
     };
     let report = operation::perform(&fake.node(), request, Duration::from_secs(120)).unwrap();
     let remaining = fake.node().list(dir).unwrap();

@@ -68,7 +68,7 @@ pub(crate) struct Plan {
     /// The joins as the forecast needs them, if the cluster has HA resources.
     pub ha_change: Option<Change>,
     /// Whether the joins make a pair that has HA resources and no quorum device.
-    pub needs_qdevice: bool,
+    pub makes_ha_pair: bool,
 }
 
 /// What the run does next. The role has one conditional task for each phase, in this order, so a run never returns to

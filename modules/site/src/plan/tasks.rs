@@ -38,7 +38,7 @@ pub struct Tasks {
     #[result(kind = Dict, returned = "with a plan that adds nodes to a cluster with HA resources")]
     change: Option<Change>,
     /// Whether the joins make a pair that has HA resources and no quorum device.
-    needs_qdevice: bool,
+    makes_ha_pair: bool,
     /// Whether a node has failed to join.
     has_failed_join: bool,
     /// The hosts that join with root's password.
@@ -111,7 +111,7 @@ impl Plan {
             batches: self.batches.clone(),
             qdevice_outcome: self.qdevice_outcome,
             change: self.ha_change.clone(),
-            needs_qdevice: self.needs_qdevice,
+            makes_ha_pair: self.makes_ha_pair,
             has_failed_join: self.host_plans.iter().any(|host_plan| host_plan.failure().is_some()),
             needs_password: hosts_where(&HostPlan::needs_password),
             tests_login: hosts_where(&|host_plan| host_plan.login().is_some()),

@@ -118,7 +118,7 @@ pub(crate) fn plan(step: &mut Step<'_>) -> Result<Output, Failure> {
         |host_plan: &HostPlan| host_plan.variables.as_ref().is_some_and(|variables| variables.pve_probe);
     let ha_change = joins_with_ha::change(&hosts, &cluster_plan);
     let plan = Plan {
-        needs_qdevice: ha_change.is_some() && joins_with_ha::makes_pair_without_device(&cluster_plan),
+        makes_ha_pair: ha_change.is_some() && joins_with_ha::makes_pair_without_device(&cluster_plan),
         ha_change,
         cluster_name: cluster_name.clone(),
         phase: phase(&context, &host_plans),

@@ -47,10 +47,12 @@ pub fn gather_facts(
     let marked = observe::replicas::being_removed(node)?;
     capabilities.jobs.retain(|job| !marked.contains(&job.id));
     capabilities.jobs.extend(new_jobs);
+    let ha_config = ha::Config::read(node)?;
     let cluster = Facts {
         membership: membership.clone(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
-        rules: ha::Config::read(node)?.placement(),
+        rules: ha_config.placement(),
+        has_ha_groups: !ha_config.groups.is_empty(),
         capabilities,
         controller: Controller::detect(node)?,
         ..Facts::default()

@@ -8,30 +8,23 @@ mod placement;
 
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use formats::ha_config::RuleIndex;
-use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use operation::{Operation, Run};
 use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tools::guests::{self, Kind, MigrationOptions};
+use tools::guests::{self, Kind};
 use tools::ha_manager;
-use tools::lrm::ManagerStatus;
 
 use super::evacuation::wait_for_ha_guests;
-use super::inspect::{has_ha, is_on_node};
+use super::inspect::{has_ha, is_managed, is_on_node};
 use super::migration::{self, IncompatibleCpu};
-use super::{MovedGuest, POLL_INTERVAL, Record, StoppedGuest, TOOL_TIMEOUT, busy, running_guests};
+use super::{MovedGuest, POLL_INTERVAL, Record, StoppedGuest, TOOL_TIMEOUT, busy, ha_migration};
 use crate::resumable::resumable;
 pub use inspect::{available_nodes, gather_facts};
 pub use placement::{Placement, place};
-
-/// How long HA may take to act on a request. It needs two rounds of ten seconds.
-const HA_REACTION_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often HA is asked to move a stopped guest.
-const MAX_HA_REQUESTS: usize = 3;
 
 /// A guest that moves to a remaining node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, Documented, PartialEq, Eq)]
@@ -48,6 +41,8 @@ pub struct Move {
     pub to: String,
     /// The other suitable nodes. HA may choose one of them instead, and they are tried if the CPU of the first is unsuitable.
     pub alternatives: Vec<String>,
+    /// Whether the guest moves once its node is in HA maintenance mode.
+    pub is_left_to_ha: bool,
 }
 
 impl Move {
@@ -100,9 +95,9 @@ fn move_guests(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     let node = run.node;
     let status =
         if has_ha(node)? { ha_manager::status(node, TOOL_TIMEOUT)? } else { ha_manager::Status::default() };
-    let (managed, unmanaged): (Vec<&Move>, Vec<&Move>) =
-        request.moves.iter().partition(|planned| status.manages(&planned.sid()));
-    for planned in unmanaged {
+    let (managed, others): (Vec<&Move>, Vec<&Move>) =
+        request.moves.iter().partition(|planned| planned.is_left_to_ha && status.manages(&planned.sid()));
+    for planned in others {
         migrate(run, request, planned)?;
     }
     if !managed.is_empty() {
@@ -119,7 +114,7 @@ fn move_guests(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     Ok(json!({ "moved": moved }))
 }
 
-/// Migrates a guest that HA does not manage. It runs afterwards only if it runs now.
+/// Migrates a guest to its planned node. It runs afterwards only if it runs now.
 fn migrate(run: &mut Run<'_>, request: &Request, planned: &Move) -> anyhow::Result<()> {
     let node = run.node;
     let Move { vmid, kind, .. } = *planned;
@@ -128,13 +123,13 @@ fn migrate(run: &mut Run<'_>, request: &Request, planned: &Move) -> anyhow::Resu
     }
     let mut settings =
         super::Request { own: request.own.clone(), local_disks: true, ..super::Request::default() };
-    if !guests::running(node, kind, TOOL_TIMEOUT)?.contains(&vmid) {
+    let guest = MovedGuest { vmid, kind, to: planned.to.clone() };
+    if !is_managed(node, &guest)? && !guests::running(node, kind, TOOL_TIMEOUT)?.contains(&vmid) {
         return migrate_stopped(run, &settings, planned);
     }
     if kind == Kind::Qemu {
         settings.paused = guests::paused(node, TOOL_TIMEOUT * 4)?;
     }
-    let guest = MovedGuest { vmid, kind, to: planned.to.clone() };
     let mut result = migration::migrate(run, &settings, &guest, &planned.to);
     for alternative in &planned.alternatives {
         let Some(reason) = result.as_ref().err().and_then(|error| error.downcast_ref::<IncompatibleCpu>())
@@ -249,8 +244,8 @@ fn wait_until_unlocked(
     })
 }
 
-/// Asks HA to move a stopped guest, which maintenance mode leaves in place. HA does not repeat that request if it fails
-/// (PVE/HA/Manager.pm, `next_state_stopped`).
+/// Asks HA to move a stopped guest, which maintenance mode leaves in place. The guests that a rule ties it to have their new
+/// nodes by now.
 fn migrate_through_ha(
     node: &Node,
     request: &Request,
@@ -258,57 +253,11 @@ fn migrate_through_ha(
     timeout: Duration,
 ) -> anyhow::Result<()> {
     let sid = planned.sid();
-    let own_name = &request.own;
-    let placement = ha::Config::read(node)?.placement();
-    let is_moving =
-        || anyhow::Ok(matches!(ManagerStatus::read(node)?.state_of(&sid), Some("migrate" | "relocate")));
-    for _ in 0..MAX_HA_REQUESTS {
-        wait_until_unlocked(node, own_name, &[planned], timeout)?;
-        ensure!(
-            running_guests(node, own_name)?.iter().all(|(vmid, _)| *vmid != planned.vmid),
-            "{sid} has just been started on {own_name}: run this again"
-        );
-        let status = ha_manager::status(node, TOOL_TIMEOUT)?;
-        let to = placement::target_of_stopped(
-            &sid,
-            &planned.targets(),
-            &status,
-            &RuleIndex::new(&placement),
-            &placement,
-        )
+    let rules = ha::Config::read(node)?.placement();
+    let status = ha_manager::status(node, TOOL_TIMEOUT)?;
+    let to = placement::target_of_stopped(&sid, &planned.targets(), &status, &RuleIndex::new(&rules), &rules)
         .with_context(|| {
             format!("the HA rules leave no node for {sid}: change its rules, and run this again")
         })?;
-        // For an HA guest, this only queues the request.
-        let output =
-            guests::migrate(node, planned.kind, planned.vmid, to, MigrationOptions::default(), TOOL_TIMEOUT)?;
-        ensure!(
-            output.is_success(),
-            "HA refuses to move {sid} to {to}: {}",
-            output.tail().replace('\n', " | ")
-        );
-        let reaction = Deadline::after(node, HA_REACTION_TIMEOUT).wait(node, "HA", POLL_INTERVAL, || {
-            let has_reacted = is_moving()? || !is_on_node(node, own_name, planned.vmid)?;
-            Ok(if has_reacted { Progress::Done(()) } else { Progress::Pending(String::new()) })
-        });
-        reaction.or_else(|error| if error.is::<Expired>() { Ok(()) } else { Err(error) })?;
-        Deadline::after(node, timeout).wait(
-            node,
-            &format!("HA to move {sid} to {to}"),
-            POLL_INTERVAL,
-            || {
-                Ok(if is_moving()? {
-                    Progress::Pending("it is still migrating".to_owned())
-                } else {
-                    Progress::Done(())
-                })
-            },
-        )?;
-        if !is_on_node(node, own_name, planned.vmid)? {
-            return Ok(());
-        }
-    }
-    bail!(
-        "HA cannot move {sid} off {own_name}: run \"journalctl -u pve-ha-lrm\" on {own_name} to find the cause"
-    )
+    ha_migration::migrate(node, &request.own, &planned.guest(), to, timeout)
 }

@@ -9,7 +9,7 @@ use tools::ha_manager::Status;
 use super::Move;
 use super::inspect::Source;
 use crate::maintenance::budget::Budget;
-use crate::maintenance::destination::{MEMORY_FORECAST, PROCESSOR_FORECAST, target_nodes};
+use crate::maintenance::destination::{MEMORY_FORECAST, PROCESSOR_FORECAST, Targets, target_nodes};
 use crate::maintenance::obstacles::Candidate;
 use crate::maintenance::{Plan, Request};
 
@@ -50,27 +50,29 @@ pub fn place(sources: &[Source], available: &[String], leaving: &[String], ignor
     for (source, guest) in guests {
         let candidate = Candidate::new(&source.facts, guest);
         let name = guest.display_name();
-        let nodes = match planner.targets(source, &candidate) {
-            Ok(nodes) => nodes,
+        let targets = match planner.targets(source, &candidate) {
+            Ok(targets) => targets,
             Err(reasons) => {
                 placement.obstacles.push(format!("{name} cannot be migrated: {}", reasons.join("; ")));
                 continue;
             }
         };
-        let shortfall = plan.add_move(&candidate, &nodes, &mut planner.budget);
+        let shortfall = plan.add_move(&candidate, &targets, &mut planner.budget);
         if let Some(finding) = shortfall.filter(|_| !planner.request.is_ignored(MEMORY_FORECAST)) {
             placement.obstacles.push(format!(
                 "{}: to accept that, set pve_ignore_checks={MEMORY_FORECAST}",
                 finding.finding
             ));
         }
-        placement.report.push(describe(&candidate, &nodes));
+        placement.report.push(describe(&candidate, &targets));
+        let Targets { nodes, is_left_to_ha } = targets;
         placement.moves.push(Move {
             vmid: guest.vmid,
             kind: guest.kind,
             from: source.facts.own_name.clone(),
             to: nodes[0].to_owned(),
             alternatives: nodes[1..].iter().map(|name| (*name).to_owned()).collect(),
+            is_left_to_ha,
         });
     }
     placement.warnings = plan.warnings;
@@ -103,7 +105,7 @@ struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     /// Returns the possible new nodes of a guest, best first and at least one, or the reasons why there are none.
-    fn targets(&self, source: &Source, candidate: &Candidate<'_>) -> Result<Vec<&'a str>, Vec<String>> {
+    fn targets(&self, source: &Source, candidate: &Candidate<'_>) -> Result<Targets<'a>, Vec<String>> {
         let guest = candidate.guest;
         if guest.config.lock.as_deref() == Some("suspended") {
             return Err(vec!["it is hibernated: resume it first".to_owned()]);
@@ -126,7 +128,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn other_targets(&self, candidate: &Candidate<'_>) -> Result<Vec<&'a str>, Vec<String>> {
+    fn other_targets(&self, candidate: &Candidate<'_>) -> Result<Targets<'a>, Vec<String>> {
         let mut nodes = self.available.clone();
         nodes.retain(|name| keeps_replication(candidate, name));
         if nodes.is_empty() {
@@ -137,7 +139,7 @@ impl<'a> Planner<'a> {
         target_nodes(candidate, &self.rules, &self.request, &nodes, &self.budget)
     }
 
-    fn ha_targets(&self, candidate: &Candidate<'_>) -> Result<Vec<&'a str>, Vec<String>> {
+    fn ha_targets(&self, candidate: &Candidate<'_>) -> Result<Targets<'a>, Vec<String>> {
         let facts = candidate.facts;
         let sid = candidate.guest.sid();
         let Some(status) = facts.ha.as_ref().filter(|status| !status.is_disarmed) else {
@@ -155,29 +157,35 @@ impl<'a> Planner<'a> {
             )]);
         }
         let suitable = |nodes: &[&'a str]| {
-            let nodes = target_nodes(candidate, &self.rules, &self.request, nodes, &self.budget)?;
-            match nodes.iter().find(|name| !keeps_replication(candidate, name)) {
+            let targets = target_nodes(candidate, &self.rules, &self.request, nodes, &self.budget)?;
+            match targets.nodes.iter().find(|name| !keeps_replication(candidate, name)) {
                 Some(name) => Err(vec![format!(
                     "HA may move it to {name}, which has no replica of it: run sddc.pve.ha with pve_ha_replicate=true, or \
                      exclude that node with a strict rule"
                 )]),
-                None => Ok(nodes),
+                None => Ok(targets),
             }
         };
-        let mut nodes = suitable(&self.available)?;
+        let mut targets = suitable(&self.available)?;
         // The leaving nodes do not enter maintenance mode at the same moment.
         let others: Vec<&str> = self.leaving.iter().copied().filter(|name| *name != facts.own_name).collect();
-        if !others.is_empty() {
-            suitable(&[&self.available[..], &others].concat())?;
+        if targets.is_left_to_ha && !others.is_empty() {
+            let is_safe = suitable(&[&self.available[..], &others].concat())?.is_left_to_ha;
+            if !is_safe {
+                return Err(vec![
+                    "HA may move it to another leaving node with an unhealthy pool: remove that node first"
+                        .to_owned(),
+                ]);
+            }
         }
         if candidate.guest.is_stopped {
-            let first =
-                target_of_stopped(&sid, &nodes, status, &self.rules, &facts.rules).ok_or_else(|| {
+            let first = target_of_stopped(&sid, &targets.nodes, status, &self.rules, &facts.rules)
+                .ok_or_else(|| {
                     vec!["the HA rules keep it apart from a guest on each remaining node".to_owned()]
                 })?;
-            nodes.sort_by_key(|name| *name != first);
+            targets.nodes.sort_by_key(|name| *name != first);
         }
-        Ok(nodes)
+        Ok(targets)
     }
 }
 
@@ -188,9 +196,9 @@ fn keeps_replication(candidate: &Candidate<'_>, node: &str) -> bool {
         || capabilities.jobs.iter().all(|job| job.vmid != candidate.guest.vmid)
 }
 
-fn describe(candidate: &Candidate<'_>, nodes: &[&str]) -> String {
+fn describe(candidate: &Candidate<'_>, Targets { nodes, is_left_to_ha }: &Targets<'_>) -> String {
     let guest = candidate.guest;
-    let is_chosen_by_ha = candidate.facts.is_managed(guest) && !guest.is_stopped;
+    let is_chosen_by_ha = *is_left_to_ha && !guest.is_stopped;
     let target =
         if is_chosen_by_ha { format!("{} through HA", nodes.join(" or ")) } else { nodes[0].to_owned() };
     let state = match (guest.config.is_template, guest.is_stopped, guest.kind) {
