@@ -10,11 +10,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=../image");
     let (mut pending, mut files) = (vec![image_dir.clone()], Vec::new());
     while let Some(path) = pending.pop() {
-        match path.is_dir() {
-            true => {
-                fs::read_dir(&path)?.try_for_each(|entry| entry.map(|entry| pending.push(entry.path())))?
-            }
-            false => files.push(path),
+        if path.is_dir() {
+            fs::read_dir(&path)?.try_for_each(|entry| entry.map(|entry| pending.push(entry.path())))?
+        } else {
+            files.push(path)
         }
     }
     files.retain(|file| !file.ends_with("README.md"));

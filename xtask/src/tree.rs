@@ -50,9 +50,10 @@ impl Tree {
             if is_cache(relative) {
                 continue;
             }
-            match path.is_symlink() {
-                true => self.put(destination.join(relative), Entry::Link(fs::read_link(&path)?)),
-                false => self.put_file(destination.join(relative), &path)?,
+            if path.is_symlink() {
+                self.put(destination.join(relative), Entry::Link(fs::read_link(&path)?))
+            } else {
+                self.put_file(destination.join(relative), &path)?
             }
         }
         Ok(())
@@ -139,10 +140,7 @@ pub fn list(root: &Path) -> Result<Vec<PathBuf>> {
     while let Some(dir) = pending.pop() {
         for entry in fs::read_dir(&dir).with_context(|| format!("can't list {}", dir.display()))? {
             let entry = entry?;
-            match entry.file_type()?.is_dir() {
-                true => pending.push(entry.path()),
-                false => paths.push(entry.path()),
-            }
+            if entry.file_type()?.is_dir() { pending.push(entry.path()) } else { paths.push(entry.path()) }
         }
     }
     paths.sort();

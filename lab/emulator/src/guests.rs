@@ -195,9 +195,10 @@ pub fn change_power_state(
         ("resume", true) => mark_running(host, guest.id)?,
         _ => {
             if verb == "shutdown" && !shuts_down_in_time(host, guest, params)? && !is_forced {
-                return Err(ApiError::die(match guest.is_container {
-                    true => "container did not stop\n",
-                    false => "VM quit/powerdown failed - got timeout\n",
+                return Err(ApiError::die(if guest.is_container {
+                    "container did not stop\n"
+                } else {
+                    "VM quit/powerdown failed - got timeout\n"
                 }));
             }
             host.delays.sleep(Step::GuestShutdown);

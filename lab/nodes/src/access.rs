@@ -126,14 +126,15 @@ impl Access {
             let hosts = format!("{},{node}", node.address(LINKS[0]));
             let script = "cat /etc/ssh/ssh_host_*_key.pub";
             let keys = engine::exec(&node.container(), &["sh", "-c", script], 10)?;
-            match keys.status.success() {
-                true => entries.push_str(&host_lines(&hosts, &String::from_utf8_lossy(&keys.stdout))),
-                false => entries.extend(
+            if keys.status.success() {
+                entries.push_str(&host_lines(&hosts, &String::from_utf8_lossy(&keys.stdout)))
+            } else {
+                entries.extend(
                     previous_entries
                         .lines()
                         .filter(|line| line.starts_with(&hosts))
                         .map(|line| format!("{line}\n")),
-                ),
+                )
             }
         }
         replace(&self.known_hosts(), &entries)?;

@@ -45,9 +45,10 @@ impl Lab<'_> {
     pub fn set_delays(&self, is_enabled: bool) -> Result<()> {
         fs::write(self.delays_setting_file(), if is_enabled { "" } else { "off\n" })?;
         for node in Lab::nodes()? {
-            match is_enabled {
-                true => self.set_delay_factor(node, None)?,
-                false => self.write(node, DELAYS_FILE, "off")?,
+            if is_enabled {
+                self.set_delay_factor(node, None)?
+            } else {
+                self.write(node, DELAYS_FILE, "off")?
             }
         }
         Ok(())

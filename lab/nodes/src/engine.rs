@@ -76,9 +76,10 @@ pub fn client<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Cmd {
 /// download anything.
 pub(crate) fn create_network(link: Link) -> Result<()> {
     let bridge = format!("--opt=com.docker.network.bridge.name={}", link.bridge());
-    let isolation = match is_podman() {
-        true => ["--internal", "--disable-dns"],
-        false => ["--opt=com.docker.network.bridge.enable_ip_masquerade=false", &bridge],
+    let isolation = if is_podman() {
+        ["--internal", "--disable-dns"]
+    } else {
+        ["--opt=com.docker.network.bridge.enable_ip_masquerade=false", &bridge]
     };
     let addresses = ["--subnet", &link.subnet(), "--gateway", &link.gateway(), &link.network()];
     client(["network", "create"]).args(isolation).args(addresses).read().map(drop)

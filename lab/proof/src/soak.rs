@@ -69,9 +69,10 @@ fn soak(project: &Project, options: &Options) -> Result<()> {
     let setup = Setup::prepare(project, &lab)?;
     let mut record =
         Record::open(setup.dir.join("record.json"), &collection_checksum(project)?, options.should_restart)?;
-    let outcome = match record.rounds.len() < options.rounds {
-        true => run_remaining_rounds(options, &setup, &mut record),
-        false => Ok(()),
+    let outcome = if record.rounds.len() < options.rounds {
+        run_remaining_rounds(options, &setup, &mut record)
+    } else {
+        Ok(())
     };
     lab.set_delays(true)?;
     outcome?;

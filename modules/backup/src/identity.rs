@@ -20,9 +20,9 @@ pub fn difference(kind: Kind, archived: &[u8], current: &[u8]) -> Option<&'stati
     // Overwriting a configuration file that has been emptied loses nothing.
     let is_empty = current.name.is_none() && current.used_storages().is_empty();
     let (archived_macs, current_macs) = (macs(archived.addresses), macs(current.addresses));
-    match archived_macs.is_empty() || current_macs.is_empty() {
-        false => (!archived_macs.iter().any(|mac| current_macs.contains(mac)))
-            .then_some("its MAC addresses differ"),
-        true => (archived.name != current.name && !is_empty).then_some("its name differs"),
+    if !(archived_macs.is_empty() || current_macs.is_empty()) {
+        (!archived_macs.iter().any(|mac| current_macs.contains(mac))).then_some("its MAC addresses differ")
+    } else {
+        (archived.name != current.name && !is_empty).then_some("its name differs")
     }
 }

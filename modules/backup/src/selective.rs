@@ -168,9 +168,10 @@ impl<'a> Plan<'a> {
                     kind.label()
                 );
             }
-            let is_running = match *name == own_name {
-                true => guests::running(node, *kind, Duration::from_secs(30))?.contains(&vmid),
-                false => guests::state_on(node, name, *kind, vmid)? != "stopped",
+            let is_running = if *name == own_name {
+                guests::running(node, *kind, Duration::from_secs(30))?.contains(&vmid)
+            } else {
+                guests::state_on(node, name, *kind, vmid)? != "stopped"
             };
             ensure!(
                 !is_running,

@@ -57,9 +57,10 @@ fn warn_if_storage_inactive(run: &mut Run<'_>, name: &str) {
         "the storage to become active",
         POLL_INTERVAL,
         || {
-            Ok(match pvesm::active(run.node, LIST_TIMEOUT)?.contains_key(name) {
-                true => Progress::Done(()),
-                false => Progress::Pending("inactive".to_owned()),
+            Ok(if pvesm::active(run.node, LIST_TIMEOUT)?.contains_key(name) {
+                Progress::Done(())
+            } else {
+                Progress::Pending("inactive".to_owned())
             })
         },
     );
@@ -164,9 +165,10 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
                 "a metadata server to become active",
                 POLL_INTERVAL,
                 || {
-                    Ok(match ceph_json(run.node, &["mds", "stat"])?.to_string().contains("up:active") {
-                        true => Progress::Done(()),
-                        false => Progress::Pending("no metadata server is active".to_owned()),
+                    Ok(if ceph_json(run.node, &["mds", "stat"])?.to_string().contains("up:active") {
+                        Progress::Done(())
+                    } else {
+                        Progress::Pending("no metadata server is active".to_owned())
                     })
                 },
             )?;

@@ -78,16 +78,18 @@ pub fn freed_disks(node: &Node, request: &Request) -> anyhow::Result<Vec<String>
     }
     let all_disks = disks::list(node, &request.own, LIST_TIMEOUT)?;
     disks::ensure_unique_osd_ids(&all_disks)?;
-    let databases = match all_disks.iter().any(|disk| disk.databases > 0) {
-        true => osds::databases(node, &request.osds)?,
-        false => Vec::new(),
+    let databases = if all_disks.iter().any(|disk| disk.databases > 0) {
+        osds::databases(node, &request.osds)?
+    } else {
+        Vec::new()
     };
-    let is_freed = |disk: &&Disk| match disk.osds.is_empty() {
-        true => {
+    let is_freed = |disk: &&Disk| {
+        if disk.osds.is_empty() {
             let freed_databases = databases.iter().filter(|devices| devices.contains(&disk.device)).count();
             disk.databases > 0 && freed_databases == disk.databases as usize
+        } else {
+            request.successor == Successor::None && disk.osds.iter().all(|id| request.osds.contains(id))
         }
-        false => request.successor == Successor::None && disk.osds.iter().all(|id| request.osds.contains(id)),
     };
     Ok(all_disks.iter().filter(is_freed).map(|disk| disk.path.clone()).collect())
 }

@@ -131,12 +131,13 @@ pub struct Subject<'a> {
 }
 
 fn nodes(unchecked: &[&str]) -> anyhow::Result<Finding> {
-    match unchecked.is_empty() {
-        true => Finding::passed("all members were checked"),
-        false => Finding::failed(
+    if unchecked.is_empty() {
+        Finding::passed("all members were checked")
+    } else {
+        Finding::failed(
             format!("{} could not be checked", unchecked.join(", ")),
             "bring these nodes online, and run the playbook without --limit",
-        ),
+        )
     }
 }
 

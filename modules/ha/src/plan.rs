@@ -158,9 +158,10 @@ fn plan_resource(plan: &mut Plan, desired: &DesiredResource, index: Option<usize
         values: BTreeMap::new(),
     });
     for (key, value) in changes {
-        match value.is_empty() {
-            true => after.values.remove(key),
-            false => after.values.insert(key.to_owned(), value),
+        if value.is_empty() {
+            after.values.remove(key)
+        } else {
+            after.values.insert(key.to_owned(), value)
         };
     }
     let was_recoverable = current.is_some_and(|current| current.is_recoverable());

@@ -63,9 +63,10 @@ impl Problem {
     }
 
     fn is_ignored(&self, ignore: &[String]) -> bool {
-        match self.is_local() {
-            true => check::is_ignored(ignore, &self.id, &self.seen_by),
-            false => check::is_ignored(ignore, &self.id, &self.attributed_to),
+        if self.is_local() {
+            check::is_ignored(ignore, &self.id, &self.seen_by)
+        } else {
+            check::is_ignored(ignore, &self.id, &self.attributed_to)
         }
     }
 }

@@ -84,9 +84,10 @@ impl<'a> Edit<'a> {
         let _lock = self.lock.as_deref().map(acquire).transpose()?;
         // The file may have changed while this process waited for the lock.
         let Some(Preview { path, after, .. }) = self.preview(node)? else { return Ok(false) };
-        match is_shared(&path) {
-            true => write_shared(node, &path, &encode(&after))?,
-            false => drop(node.rewrite(&path, &encode(&after))?),
+        if is_shared(&path) {
+            write_shared(node, &path, &encode(&after))?
+        } else {
+            node.rewrite(&path, &encode(&after))?;
         }
         Ok(true)
     }
@@ -125,9 +126,12 @@ impl Preview {
     pub fn changed_lines(&self) -> [String; 2] {
         [(&self.before, &self.after), (&self.after, &self.before)].map(|(text, other)| {
             let other: std::collections::BTreeSet<&str> = other.lines().collect();
-            let shorten = |word: &str| match word.starts_with("AAAA") {
-                true => word.chars().take(KEY_START_LENGTH).chain("...".chars()).collect(),
-                false => word.to_owned(),
+            let shorten = |word: &str| {
+                if word.starts_with("AAAA") {
+                    word.chars().take(KEY_START_LENGTH).chain("...".chars()).collect()
+                } else {
+                    word.to_owned()
+                }
             };
             let changed = text.lines().filter(|line| !other.contains(line));
             let lines: String =

@@ -123,9 +123,10 @@ pub fn query(node: &Node, exempt: &[String]) -> anyhow::Result<Vec<Finding>> {
         let all_refusals =
             |cluster| [refusals(&cluster, exempt), stopped_members(node, &cluster, exempt)].concat();
         found = cluster.map(all_refusals).unwrap_or_default();
-        Ok(match found.iter().any(|refusal| refusal.id == WITHOUT_PMXCFS) {
-            true => Progress::Pending(String::new()),
-            false => Progress::Done(()),
+        Ok(if found.iter().any(|refusal| refusal.id == WITHOUT_PMXCFS) {
+            Progress::Pending(String::new())
+        } else {
+            Progress::Done(())
         })
     });
     match result {

@@ -59,9 +59,10 @@ impl Controller {
         let (sender, result) = mpsc::channel();
         let pid = Process::spawn(&self.0, node, &name, move |process| {
             let node = process.as_node();
-            let result = match pmxcfs_group::has_stopped(&node) {
-                true => failure(pmxcfs_group::PROBLEM),
-                false => ansible_module::call(&::programs::modules(), &node, call.args),
+            let result = if pmxcfs_group::has_stopped(&node) {
+                failure(pmxcfs_group::PROBLEM)
+            } else {
+                ansible_module::call(&::programs::modules(), &node, call.args)
             };
             // The receiver is gone if the controller has died.
             let _ = sender.send(result);

@@ -35,11 +35,13 @@ impl World {
 
     /// Returns the guests in the pmxcfs of any node, or on the disk of a node that has been shut down.
     pub fn guests(&self) -> Guests {
-        let databases =
-            Vec::from_iter((0..self.nodes.len()).filter_map(|node| match self.nodes[node].is_shut_down {
-                true => self.database_in(&self.text(node, DATABASE)?),
-                false => Some(self.pmxcfs(node)?.database.clone()),
-            }));
+        let databases = Vec::from_iter((0..self.nodes.len()).filter_map(|node| {
+            if self.nodes[node].is_shut_down {
+                self.database_in(&self.text(node, DATABASE)?)
+            } else {
+                Some(self.pmxcfs(node)?.database.clone())
+            }
+        }));
         let files = databases.iter().flat_map(|database| &database.tree);
         files.filter_map(|(path, entry)| Some((guest_of(path)?.2, entry.data.clone()))).collect()
     }

@@ -47,9 +47,12 @@ pub fn names_exist(sources: &[Source]) -> Vec<Finding> {
             .filter(|name| is_sentence && !name.contains(['/', '*']))
             .filter(|name| name.starts_with("pve_") || name.starts_with("sddc.pve.") || is_playbook(name))
             .filter(|name| !defined_names.contains(*name))
-            .map(|name| match is_playbook(name) {
-                true => format!("refers to the file {name:?}: refer to a playbook as sddc.pve.NAME"),
-                false => format!("refers to {name:?}, which is not a playbook, role, module or variable"),
+            .map(|name| {
+                if is_playbook(name) {
+                    format!("refers to the file {name:?}: refer to a playbook as sddc.pve.NAME")
+                } else {
+                    format!("refers to {name:?}, which is not a playbook, role, module or variable")
+                }
             })
             .collect()
     })

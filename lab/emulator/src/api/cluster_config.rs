@@ -56,9 +56,10 @@ pub fn totem(host: &Host) -> ApiResult {
 
 /// Returns the status that the local corosync-qdevice reports on its socket, or an empty object if it is not running.
 pub fn qdevice(host: &Host) -> Value {
-    match host.exists("/var/run/corosync-qdevice/corosync-qdevice.sock") {
-        true => json!({"Model": "Net", "State": "Connected"}),
-        false => json!({}),
+    if host.exists("/var/run/corosync-qdevice/corosync-qdevice.sock") {
+        json!({"Model": "Net", "State": "Connected"})
+    } else {
+        json!({})
     }
 }
 

@@ -40,9 +40,10 @@ fn copy_ssh_id(host: &Host, peer: &str) -> Result<(), String> {
     }
     let last_line = output.stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
     // Messages from ssh are passed on, but those from ssh-copy-id itself are not.
-    let reason = match last_line.contains("ssh-copy-id") || last_line.is_empty() {
-        true => format!("exit code {}", output.status),
-        false => last_line.to_owned(),
+    let reason = if last_line.contains("ssh-copy-id") || last_line.is_empty() {
+        format!("exit code {}", output.status)
+    } else {
+        last_line.to_owned()
     };
     Err(format!("unable to copy ssh ID: {reason}"))
 }

@@ -60,9 +60,8 @@ fn with_config_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) 
     // A single-node cluster does not take the cluster lock. Nothing competes for it, and the node could not release it
     // once a second node is in the node list (PVE/API2/ClusterConfig.pm, config_change_lock).
     let is_single_node = corosync::config(host).is_ok_and(|conf| conf.nodes().len() <= 1);
-    lock::with_local_lock(host, || match is_single_node {
-        true => work(),
-        false => lock::with_cluster_lock(host, "file-corosync_conf", work),
+    lock::with_local_lock(host, || {
+        if is_single_node { work() } else { lock::with_cluster_lock(host, "file-corosync_conf", work) }
     })
 }
 

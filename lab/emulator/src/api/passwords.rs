@@ -28,9 +28,10 @@ pub(super) fn set_password(host: &Host, user: &str, password: &str) -> Result<()
     let name = name_without_realm(user);
     if user.ends_with("@pam") {
         let output = host.system.run(&["chpasswd"], Some(format!("{name}:{password}\n").as_bytes()));
-        return match output.succeeded() {
-            true => Ok(()),
-            false => Err(ApiError::die(format!("change password failed: {}\n", output.stderr.trim()))),
+        return if output.succeeded() {
+            Ok(())
+        } else {
+            Err(ApiError::die(format!("change password failed: {}\n", output.stderr.trim())))
         };
     }
     let hash = host.system.run(&["openssl", "passwd", "-5", "-stdin"], Some(password.as_bytes()));

@@ -30,9 +30,8 @@ pub fn list(request: &Request<'_>) -> ApiResult {
         );
     }
     if is_requested("node") {
-        list.extend(nodes(host).into_iter().map(|node| match node["status"] == "online" {
-            true => merged(node, json!({"cgroup-mode": 2})),
-            false => node,
+        list.extend(nodes(host).into_iter().map(|node| {
+            if node["status"] == "online" { merged(node, json!({"cgroup-mode": 2})) } else { node }
         }));
     }
     if is_requested("storage") {

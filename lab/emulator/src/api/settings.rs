@@ -177,9 +177,10 @@ pub fn options(host: &Host) -> ApiResult {
     for (key, value) in text.lines().filter_map(|line| line.split_once(": ")) {
         let pairs = || value.split(',').filter_map(|pair| pair.split_once('='));
         let is_property_string = pairs().next().is_some();
-        let value = match is_property_string {
-            true => Value::Object(pairs().map(|(key, value)| (key.to_owned(), value.into())).collect()),
-            false => value.into(),
+        let value = if is_property_string {
+            Value::Object(pairs().map(|(key, value)| (key.to_owned(), value.into())).collect())
+        } else {
+            value.into()
         };
         map.insert(key.to_owned(), value);
     }

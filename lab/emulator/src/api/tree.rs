@@ -47,10 +47,13 @@ pub fn call(request: &Request<'_>) -> ApiResult {
         ("DELETE", ["cluster", "replication", id]) => zfs::delete_replication_job(request, id),
         ("POST", ["cluster", "backup"]) => backups::change(request, None),
         ("PUT" | "DELETE", ["cluster", "backup", id]) => backups::change(request, Some(id)),
-        ("GET", ["nodes", _, "storage", id, "content"]) => match request.params.contains_key("content") {
-            true => backups::list_backups(host, id),
-            false => backups::list_backups_and_disks(host, id),
-        },
+        ("GET", ["nodes", _, "storage", id, "content"]) => {
+            if request.params.contains_key("content") {
+                backups::list_backups(host, id)
+            } else {
+                backups::list_backups_and_disks(host, id)
+            }
+        }
         ("GET", ["nodes", _, kind @ ("qemu" | "lxc")]) => resources::list_guests(request, *kind == "lxc"),
         (_, ["nodes", _, "qemu", rest @ ..]) => qemu::call(request, rest),
         ("GET", ["cluster", "nextid"]) => qemu::next_id(host),

@@ -118,9 +118,10 @@ pub fn run_create(host: &Host, task: &Task, params: &Params) -> Result<(), ApiEr
         if !host.exists(MON_KEYRING) {
             create_keyring(host, task)?;
         }
-        let address_vector = match address.contains(':') {
-            true => format!("[v2:[{address}]:3300,v1:[{address}]:6789]"),
-            false => format!("[v2:{address}:3300,v1:{address}:6789]"),
+        let address_vector = if address.contains(':') {
+            format!("[v2:[{address}]:3300,v1:[{address}]:6789]")
+        } else {
+            format!("[v2:{address}:3300,v1:{address}:6789]")
         };
         let mut monmaptool_argv = vec!["monmaptool", "--addv", id, &address_vector, "--print", MONMAP_PATH];
         if is_first {

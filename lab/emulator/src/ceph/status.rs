@@ -32,12 +32,10 @@ pub fn start_or_stop(host: &Host, verb: &str, service: Option<&str>) -> Result<(
         None => format!("ceph-{}.target", service.unwrap_or_default()),
     };
     let output = host.run(&["systemctl", verb, &unit]);
-    match output.succeeded() {
-        true => Ok(()),
-        false => Err(ApiError::die(format!(
-            "{}\ncommand 'systemctl {verb} {unit}' failed\n",
-            output.stderr.trim()
-        ))),
+    if output.succeeded() {
+        Ok(())
+    } else {
+        Err(ApiError::die(format!("{}\ncommand 'systemctl {verb} {unit}' failed\n", output.stderr.trim())))
     }
 }
 

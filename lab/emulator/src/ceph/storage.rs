@@ -61,9 +61,10 @@ pub fn storages(host: &Host) -> Vec<Storage> {
 /// Fails if a storage with this name already exists.
 pub fn check_name_unused(host: &Host, name: &str) -> Result<(), ApiError> {
     let text = host.read_text(PATH).unwrap_or_default();
-    match sections(&text).iter().any(|section| name_of(section) == name) {
-        true => Err(ApiError::die(format!("storage ID '{name}' already defined\n"))),
-        false => Ok(()),
+    if sections(&text).iter().any(|section| name_of(section) == name) {
+        Err(ApiError::die(format!("storage ID '{name}' already defined\n")))
+    } else {
+        Ok(())
     }
 }
 

@@ -79,14 +79,10 @@ fn run_subcommand(host: &Host, argv: &[&str]) -> Result<String, CommandError> {
     match argv {
         ["status", rest @ ..] => {
             let verbose = parse(rest, &[], vec![optional("verbose", Kind::Boolean)])?.contains_key("verbose");
-            let full_state = match verbose {
-                true => {
-                    format!(
-                        "full cluster state:\n{}\n",
-                        output::json_pretty(&ha::status::full_status(host), 0)
-                    )
-                }
-                false => String::new(),
+            let full_state = if verbose {
+                format!("full cluster state:\n{}\n", output::json_pretty(&ha::status::full_status(host), 0))
+            } else {
+                String::new()
             };
             return Ok(ha::status::text(host) + &full_state);
         }

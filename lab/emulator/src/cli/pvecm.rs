@@ -209,10 +209,7 @@ fn update_certificates(host: &Host, params: &Params) -> Status {
             print(&format!("{line}\n"));
         }
     };
-    let unmerge = || match flag("unmerge-known-hosts") {
-        true => ssh_keys::unmerge_known_hosts(host),
-        false => Ok(()),
-    };
+    let unmerge = || if flag("unmerge-known-hosts") { ssh_keys::unmerge_known_hosts(host) } else { Ok(()) };
     match updatecerts::run(host, force, &report)
         .and_then(|_| unmerge())
         .and_then(|()| updatecerts::finish(host))

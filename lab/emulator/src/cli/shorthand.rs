@@ -73,9 +73,10 @@ fn call(host: &Host, usage: &str, method: &str, path: &str, argv: &[String]) -> 
     params.extend((usage == ACL_DELETE).then(|| ("delete".to_owned(), "1".to_owned())));
     let mut path = path.to_owned();
     for (name, arg) in usage.split(' ').zip(argv).filter(|(name, _)| name.starts_with('<')) {
-        match path.contains(name) {
-            true => path = path.replace(name, arg),
-            false => drop(params.insert(name.trim_matches(['<', '>']).to_owned(), arg.clone())),
+        if path.contains(name) {
+            path = path.replace(name, arg)
+        } else {
+            params.insert(name.trim_matches(['<', '>']).to_owned(), arg.clone());
         }
     }
     let result = pvesh::take_format(host, &mut params).and_then(|format| {

@@ -18,9 +18,8 @@ pub(super) struct Change(pub(super) [&'static str; 2], pub(super) String);
 
 /// Describes the changes that were made, or that would be made in check mode.
 pub(super) fn describe(changes: &[Change], check_mode: bool) -> String {
-    let describe_change = |Change([infinitive, past_tense], objects): &Change| match check_mode {
-        true => format!("would {infinitive} {objects}"),
-        false => format!("{past_tense} {objects}"),
+    let describe_change = |Change([infinitive, past_tense], objects): &Change| {
+        if check_mode { format!("would {infinitive} {objects}") } else { format!("{past_tense} {objects}") }
     };
     changes.iter().map(describe_change).collect::<Vec<_>>().join("; ")
 }

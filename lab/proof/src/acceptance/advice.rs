@@ -173,9 +173,8 @@ fn links(ctx: &ScenarioContext<'_>) -> Result<()> {
     let (old, device) = (second.address(LINKS[0]), "vmbr0");
     let temporary = LINKS[0].address(42);
     ctx.sh(second, &format!("ip address add {temporary}/24 dev {device}"))?;
-    let moved = cluster.edited("moved", |line| match line.starts_with("pve2 ") {
-        true => format!("{line} pve_address={temporary}"),
-        false => line.to_owned(),
+    let moved = cluster.edited("moved", |line| {
+        if line.starts_with("pve2 ") { format!("{line} pve_address={temporary}") } else { line.to_owned() }
     })?;
     ctx.play("site.yml", "move").inventory(moved.inventory).args(QUICK_ARGS).succeed()?;
     ctx.sh(first, &format!("grep {temporary} /etc/pve/.members"))?;

@@ -89,9 +89,12 @@ fn is_internal(variant: &Variant) -> syn::Result<bool> {
     let Some(attribute) = variant.attrs.iter().find(|attribute| attribute.path().is_ident("option")) else {
         return Ok(false);
     };
-    attribute.parse_nested_meta(|meta| match meta.path.is_ident("internal") {
-        true => Ok(()),
-        false => Err(meta.error("the only option attribute that a choice supports is `internal`")),
+    attribute.parse_nested_meta(|meta| {
+        if meta.path.is_ident("internal") {
+            Ok(())
+        } else {
+            Err(meta.error("the only option attribute that a choice supports is `internal`"))
+        }
     })?;
     Ok(true)
 }

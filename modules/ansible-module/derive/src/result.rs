@@ -146,9 +146,10 @@ impl<'a> Field<'a> {
     fn entry(&self) -> TokenStream {
         let ident = self.ident;
         let key = self.key.as_ref().map_or(quote!(None), |key| quote!(Some(#key)));
-        match self.is_conditional {
-            true => quote!((#key, match &self.#ident { Some(value) => Some(to_value(value)), None => None })),
-            false => quote!((#key, Some(to_value(&self.#ident)))),
+        if self.is_conditional {
+            quote!((#key, match &self.#ident { Some(value) => Some(to_value(value)), None => None }))
+        } else {
+            quote!((#key, Some(to_value(&self.#ident))))
         }
     }
 }

@@ -188,9 +188,10 @@ fn guest_command(machine: &mut Machine, is_container: bool, verb: &str, args: &[
             let target = args.get(1).copied().unwrap_or_default();
             machine.update_vmlist(vmid, if is_container { "lxc" } else { "qemu" }, target);
             machine.guests.running.retain(|running| *running != vmid);
-            match machine.guests.unstartable_elsewhere.contains(&vmid) {
-                true => failure("start container on target node\nmigration problems\n"),
-                false => success(String::new()),
+            if machine.guests.unstartable_elsewhere.contains(&vmid) {
+                failure("start container on target node\nmigration problems\n")
+            } else {
+                success(String::new())
             }
         }
         "shutdown" if machine.guests.paused.contains(&vmid) => failure("VM is paused - cannot shutdown\n"),

@@ -53,10 +53,13 @@ pub(super) fn run(machine: &mut Machine, program: &str, args: &[&str]) -> Result
     }
     let read_file = |machine: &Machine, path: &str| machine.read(path);
     match (program, args) {
-        ("certutil", ["-L", "-d", db, "-n", name, ..]) => match machine.path(db).join(name).exists() {
-            true => Ok(success(read_file(machine, &format!("{db}/{name}")))),
-            false => failed("certutil: Could not find cert\n"),
-        },
+        ("certutil", ["-L", "-d", db, "-n", name, ..]) => {
+            if machine.path(db).join(name).exists() {
+                Ok(success(read_file(machine, &format!("{db}/{name}"))))
+            } else {
+                failed("certutil: Could not find cert\n")
+            }
+        }
         ("corosync-qdevice-net-certutil", ["-i", "-c", file]) => {
             if machine.path(MEMBER_DB).join("cert9.db").exists() {
                 return failed("Certificate database already exists. Delete it to continue\n");

@@ -78,9 +78,10 @@ pub fn is_source_file_name(name: &str) -> bool {
 /// itself.
 pub fn parse(path: &str, text: &str) -> Vec<Source> {
     let lines: Vec<&str> = text.lines().collect();
-    match path.ends_with(".sources") {
-        true => stanza_ranges(&lines).filter_map(|range| parse_stanza(&lines, range)).collect(),
-        false => lines.iter().enumerate().filter_map(|(index, line)| parse_line(index, line)).collect(),
+    if path.ends_with(".sources") {
+        stanza_ranges(&lines).filter_map(|range| parse_stanza(&lines, range)).collect()
+    } else {
+        lines.iter().enumerate().filter_map(|(index, line)| parse_line(index, line)).collect()
     }
 }
 

@@ -11,9 +11,10 @@ pub fn decode(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
-            match ESCAPES.contains(&character) {
-                true => text.extend(character.to_string().as_bytes().iter().filter_map(escape)),
-                false => text.push(character),
+            if ESCAPES.contains(&character) {
+                text.extend(character.to_string().as_bytes().iter().filter_map(escape))
+            } else {
+                text.push(character)
             }
         }
         text.extend(chunk.invalid().iter().filter_map(escape));
@@ -25,9 +26,10 @@ pub fn decode(bytes: &[u8]) -> String {
 pub fn encode(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
     for character in text.chars() {
-        match ESCAPES.contains(&character) {
-            true => bytes.push(u32::from(character).to_le_bytes()[0]),
-            false => bytes.extend(character.encode_utf8(&mut [0; 4]).as_bytes()),
+        if ESCAPES.contains(&character) {
+            bytes.push(u32::from(character).to_le_bytes()[0])
+        } else {
+            bytes.extend(character.encode_utf8(&mut [0; 4]).as_bytes())
         }
     }
     bytes

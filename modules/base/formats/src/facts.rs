@@ -417,9 +417,10 @@ pub const FORMER_NAME: &str = "former-name";
 /// Returns the remedy for the given leftovers. Any guests must be moved first, so that they are not deleted along with
 /// the leftovers.
 pub fn leftover_remedy(leftovers: &[Leftover]) -> &'static str {
-    match leftovers.iter().any(|leftover| leftover.id == FORMER_NAME) {
-        true => "first move the guests as described, then run this again",
-        false => SEPARATE_NODE_REMEDY,
+    if leftovers.iter().any(|leftover| leftover.id == FORMER_NAME) {
+        "first move the guests as described, then run this again"
+    } else {
+        SEPARATE_NODE_REMEDY
     }
 }
 
@@ -524,9 +525,10 @@ impl NodeFacts {
     /// and address, so a renamed node is still a member.
     pub fn entry_under_former_name(&self) -> Option<&ClusterNode> {
         let nodes = &self.cluster.as_ref()?.nodes;
-        match nodes.iter().any(|entry| entry.name == self.node) {
-            true => None,
-            false => nodes.iter().find(|entry| entry.links.values().any(|address| self.has_address(address))),
+        if nodes.iter().any(|entry| entry.name == self.node) {
+            None
+        } else {
+            nodes.iter().find(|entry| entry.links.values().any(|address| self.has_address(address)))
         }
     }
 

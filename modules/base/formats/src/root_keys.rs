@@ -72,10 +72,7 @@ fn options_and_key(text: &str) -> Option<(&str, &str)> {
     if text.starts_with('#') {
         return None;
     }
-    let (options, rest) = match is_algorithm(text) {
-        true => ("", text),
-        false => split_unquoted(text, b" \t"),
-    };
+    let (options, rest) = if is_algorithm(text) { ("", text) } else { split_unquoted(text, b" \t") };
     let mut fields = rest.split_whitespace();
     let key = fields.next().filter(|field| is_algorithm(field)).and_then(|_| fields.next())?;
     Some((options, key))

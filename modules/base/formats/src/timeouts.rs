@@ -32,11 +32,12 @@ fn recovery_time(conf: &CorosyncConf, nodes: usize) -> Duration {
 }
 
 fn remedy(conf: &CorosyncConf) -> String {
-    let change = match totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT)
+    let change = if totem_setting(conf, "token_coefficient").unwrap_or(DEFAULT_COEFFICIENT)
         > RECOMMENDED_COEFFICIENT
     {
-        true => "set \"token_coefficient: 125\"",
-        false => "lower \"token\" and \"consensus\"",
+        "set \"token_coefficient: 125\""
+    } else {
+        "lower \"token\" and \"consensus\""
     };
     format!("{change} in the totem section of /etc/pve/corosync.conf and increment config_version")
 }

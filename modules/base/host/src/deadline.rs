@@ -71,9 +71,12 @@ impl Deadline {
         let started = node.monotonic();
         loop {
             let is_last_attempt = self.is_expired(node);
-            let progress = poll().or_else(|error| match error.is::<Unavailable>() {
-                true => Ok(Progress::Pending(format!("{error:#}"))),
-                false => Err(error),
+            let progress = poll().or_else(|error| {
+                if error.is::<Unavailable>() {
+                    Ok(Progress::Pending(format!("{error:#}")))
+                } else {
+                    Err(error)
+                }
             });
             match progress? {
                 Progress::Done(value) => return Ok(value),

@@ -21,9 +21,10 @@ impl Node {
         let mut file =
             self.files().open(PATH, Access::Append).with_context(|| format!("cannot open {PATH:?}"))?;
         deadline.wait(self, "the system's password file lock", Duration::from_millis(100), || {
-            Ok(match file.try_lock(LockKind::Record).with_context(|| format!("cannot lock {PATH:?}"))? {
-                true => Progress::Done(()),
-                false => Progress::Pending("passwd or a similar program holds the lock".to_owned()),
+            Ok(if file.try_lock(LockKind::Record).with_context(|| format!("cannot lock {PATH:?}"))? {
+                Progress::Done(())
+            } else {
+                Progress::Pending("passwd or a similar program holds the lock".to_owned())
             })
         })?;
         Ok(Lock { _file: file })
@@ -45,9 +46,10 @@ impl Node {
         let opened = self.files().open(path, Access::Append);
         let mut file = opened.with_context(|| format!("cannot open lock file {path:?}"))?;
         deadline.wait(self, &format!("the lock {path:?}"), Duration::from_millis(20), || {
-            Ok(match file.try_lock(kind).with_context(|| format!("cannot lock {path:?}"))? {
-                true => Progress::Done(()),
-                false => Progress::Pending("another process holds the lock".to_owned()),
+            Ok(if file.try_lock(kind).with_context(|| format!("cannot lock {path:?}"))? {
+                Progress::Done(())
+            } else {
+                Progress::Pending("another process holds the lock".to_owned())
             })
         })?;
         Ok(Lock { _file: file })

@@ -48,9 +48,10 @@ pub(super) fn run(cmd: &Cmd) -> Result<Output, RunError> {
     let (out, out_timed_out) = receive(&stdout, cmd, &mut deadline);
     let (err, err_timed_out) = receive(&stderr, cmd, &mut deadline);
     // A program may keep running after it has closed its streams.
-    let status = match out_timed_out || err_timed_out {
-        true => None,
-        false => wait_until(|| child.try_wait(), deadline).map_err(io_error)?,
+    let status = if out_timed_out || err_timed_out {
+        None
+    } else {
+        wait_until(|| child.try_wait(), deadline).map_err(io_error)?
     };
     let is_cut = out.len().max(err.len()) > OUTPUT_LIMIT;
     let [out, err] = [out, err].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());

@@ -27,13 +27,14 @@ impl Node {
         match result {
             Err(error) if is_pmxcfs_eio(&error, path) => {
                 self.wait_until_synchronised(RECONNECT_TIMEOUT, || self.write_probe())?;
-                match is_applied()? {
-                    true => Ok(()),
-                    false => Err(io::Error::new(
+                if is_applied()? {
+                    Ok(())
+                } else {
+                    Err(io::Error::new(
                         io::ErrorKind::ConnectionReset,
                         "pmxcfs briefly lost its connection to the cluster, and the change did not take effect: run \
-                         this again",
-                    )),
+                     this again",
+                    ))
                 }
             }
             other => other,

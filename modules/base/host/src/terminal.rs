@@ -64,9 +64,10 @@ pub(super) fn run_interactive(cmd: &Cmd, responder: &mut PromptResponder<'_>) ->
             break true;
         }
     };
-    let early_status = match must_kill {
-        true => None,
-        false => wait_until(|| Ok(exit_status(&process)), started + cmd.timeout).map_err(io_error)?,
+    let early_status = if must_kill {
+        None
+    } else {
+        wait_until(|| Ok(exit_status(&process)), started + cmd.timeout).map_err(io_error)?
     };
     let status = match early_status {
         Some(status) => status,
@@ -149,9 +150,8 @@ mod tests {
     #[test]
     fn killing_a_program_also_kills_its_children() {
         let script = "trap '' HUP TERM; sleep 600 & printf \"$! Token: \"; sleep 600";
-        let output = run_interactive(&cmd(script, 100), &mut |text, _| match text.ends_with("Token: ") {
-            true => PromptAction::Kill,
-            false => PromptAction::Wait,
+        let output = run_interactive(&cmd(script, 100), &mut |text, _| {
+            if text.ends_with("Token: ") { PromptAction::Kill } else { PromptAction::Wait }
         });
         let child: u32 = output.unwrap().stdout.split(' ').next().unwrap().parse().unwrap();
         // A zombie has no `exe` link.

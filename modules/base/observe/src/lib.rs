@@ -150,9 +150,10 @@ fn poll_corosync(node: &Node) -> anyhow::Result<Progress<Quorum>> {
     };
     let votes = status.quorum;
     let (total, expected) = (votes.total_votes, votes.expected_votes);
-    Ok(match votes.quorate {
-        true => Progress::Done(votes),
-        false => Progress::Pending(format!("corosync has {total} of {expected} votes and no quorum")),
+    Ok(if votes.quorate {
+        Progress::Done(votes)
+    } else {
+        Progress::Pending(format!("corosync has {total} of {expected} votes and no quorum"))
     })
 }
 
@@ -216,9 +217,10 @@ pub struct LocalApi {
 
 impl fmt::Display for LocalApi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_access_denied {
-            false => write!(f, "serves {}", self.fingerprint),
-            true => write!(f, "not checked, because {} denies access to this node", pveproxy::FILE),
+        if !self.is_access_denied {
+            write!(f, "serves {}", self.fingerprint)
+        } else {
+            write!(f, "not checked, because {} denies access to this node", pveproxy::FILE)
         }
     }
 }

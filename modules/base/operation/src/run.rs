@@ -219,10 +219,7 @@ impl<'a> Run<'a> {
         for mark in cluster_lock::MARKS.iter().filter_map(|mark| self.mark_value(mark)) {
             cluster_lock::release(self.node, mark);
         }
-        let finished = match self.journal.is_rollback_incomplete() {
-            true => Ok(None),
-            false => T::finish(&mut self),
-        };
+        let finished = if self.journal.is_rollback_incomplete() { Ok(None) } else { T::finish(&mut self) };
         match finished {
             Ok(Some(result)) => self.conclude(State::Succeeded, result, None),
             // SIGTERM ended the waits early, so their results are meaningless. The next run will retry the recovery.

@@ -121,9 +121,10 @@ fn close_if_not_started(node: &Node, mut journal: Journal, error: &anyhow::Error
 pub fn wait_until_unloaded(node: &Node, name: &str, deadline: Deadline) -> anyhow::Result<()> {
     let path = transient_unit_path(name);
     deadline.wait(node, "the previous unit to exit", Duration::from_millis(5), || {
-        Ok(match node.exists(&path) {
-            true => Progress::Pending(format!("{name} is still loaded in systemd")),
-            false => Progress::Done(()),
+        Ok(if node.exists(&path) {
+            Progress::Pending(format!("{name} is still loaded in systemd"))
+        } else {
+            Progress::Done(())
         })
     })
 }

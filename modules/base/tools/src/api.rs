@@ -175,9 +175,10 @@ impl<'a> Peer<'a> {
         // This endpoint reports the nodes' certificates, and fails while one is missing (PVE/API2/ClusterConfig.pm,
         // `join_info`).
         let path = "/cluster/config/join";
-        let join_info_error = match online.len() < nodes.len() {
-            true => response_data(&self.get_reply(path)?, path, self.address).err(),
-            false => None,
+        let join_info_error = if online.len() < nodes.len() {
+            response_data(&self.get_reply(path)?, path, self.address).err()
+        } else {
+            None
         };
         let device = self.get("/cluster/config/qdevice")?;
         // Only a single-node cluster loses quorum when it admits a node.
@@ -311,13 +312,12 @@ fn is_armed(entries: &[Value]) -> bool {
     of_kind("lrm").any(|entry| {
         let status = text(entry, "status").unwrap_or_default();
         let status_contains = |fragment: &str| status.contains(fragment);
-        match status_contains("(maintenance mode,") && !status_contains("watchdog standby") {
-            true => is_busy(&entry["node"]),
-            false => {
-                status_contains("watchdog active")
-                    || status_contains("(active,")
-                    || status_contains("(lost_agent_lock,")
-            }
+        if status_contains("(maintenance mode,") && !status_contains("watchdog standby") {
+            is_busy(&entry["node"])
+        } else {
+            status_contains("watchdog active")
+                || status_contains("(active,")
+                || status_contains("(lost_agent_lock,")
         }
     })
 }

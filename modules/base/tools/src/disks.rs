@@ -101,12 +101,13 @@ pub fn remedy(disk: &Disk, name: &str, has_ceph_volume: bool) -> String {
         return "specify another disk".to_owned();
     }
     // OSD databases that are in use look the same as those left over from a Ceph cluster that no longer exists.
-    let condition = match disk.databases + disk.logs > 0 && has_ceph_volume {
-        false => "if its data is no longer needed".to_owned(),
-        true => format!(
+    let condition = if !(disk.databases + disk.logs > 0 && has_ceph_volume) {
+        "if its data is no longer needed".to_owned()
+    } else {
+        format!(
             "it holds OSD databases, and wiping it destroys those OSDs: specify another disk. If you are sure that \
-             no OSD listed by \"ceph-volume lvm list {name}\" still exists in Ceph"
-        ),
+         no OSD listed by \"ceph-volume lvm list {name}\" still exists in Ceph"
+        )
     };
     let wipe = match has_ceph_volume {
         true => format!("ceph-volume lvm zap --destroy {name}"),

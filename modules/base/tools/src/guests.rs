@@ -83,9 +83,10 @@ fn list_running(
         POLL_INTERVAL,
         || {
             let output = list()?;
-            Ok(match output.is_success() {
-                true => Progress::Done(parse_running(kind, &output.stdout)),
-                false => Progress::Pending(output.tail()),
+            Ok(if output.is_success() {
+                Progress::Done(parse_running(kind, &output.stdout))
+            } else {
+                Progress::Pending(output.tail())
             })
         },
     )

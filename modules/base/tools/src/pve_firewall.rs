@@ -80,9 +80,10 @@ pub fn with_rules_replaced(text: &str, marker: &str, desired: &[String]) -> Stri
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let (marked_indices, _) = locate_rules(&lines, marker);
     let current = marked_indices.iter().map(|index| without_disable_prefix(lines[*index]));
-    match current.eq(desired.iter().map(String::as_str)) {
-        true => text.to_owned(),
-        false => replace_lines(&lines, marker, &marked_indices, desired),
+    if current.eq(desired.iter().map(String::as_str)) {
+        text.to_owned()
+    } else {
+        replace_lines(&lines, marker, &marked_indices, desired)
     }
 }
 

@@ -178,12 +178,11 @@ fn reinstalled(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<F
 
 fn networks(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
     let (changed, address_errors) = (changed_networks(desired, plan), address_problems(desired, plan));
-    let hint = match address_errors.is_empty() {
-        true => "\"grep network /etc/pve/ceph.conf\" shows the current networks",
-        false => {
-            "give each of these nodes exactly one address in the network (/etc/network/interfaces), or choose \
-             another network"
-        }
+    let hint = if address_errors.is_empty() {
+        "\"grep network /etc/pve/ceph.conf\" shows the current networks"
+    } else {
+        "give each of these nodes exactly one address in the network (/etc/network/interfaces), or choose \
+         another network"
     };
     let problems =
         [multiple_initial_networks(desired), multiple_osd_networks(desired, plan), changed, address_errors]

@@ -170,13 +170,11 @@ pub fn plan(desired: &DesiredState) -> Plan {
         .filter(|(_, facts)| !facts.missing_packages.is_empty())
         .map(|(host, _)| host.name.clone())
         .collect();
-    let release = match plan.install.is_empty() {
-        true => Ok(None),
-        false => {
-            let in_use =
-                status.release.or_else(|| release::in_use(inspected_hosts().map(|(_, facts)| facts)));
-            release::choose(desired.release.as_deref(), in_use)
-        }
+    let release = if plan.install.is_empty() {
+        Ok(None)
+    } else {
+        let in_use = status.release.or_else(|| release::in_use(inspected_hosts().map(|(_, facts)| facts)));
+        release::choose(desired.release.as_deref(), in_use)
     };
     plan.release = release.clone().unwrap_or_default();
     let conf_is_absent = conf.is_none();

@@ -112,20 +112,20 @@ pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let local_conf = CorosyncConf::parse(&local_conf)?;
     if local_conf.render() != subject.cluster.text {
         let local_version = local_conf.config_version().unwrap_or(0);
-        let finding = match local_version == version {
-            true => {
-                format!(
-                    "{LOCAL_CONF} differs from /etc/pve/corosync.conf, although both have version {local_version}"
-                )
-            }
-            false => format!(
+        let finding = if local_version == version {
+            format!(
+                "{LOCAL_CONF} differs from /etc/pve/corosync.conf, although both have version {local_version}"
+            )
+        } else {
+            format!(
                 "{LOCAL_CONF} has version {local_version}, but /etc/pve/corosync.conf has version {version}"
-            ),
+            )
         };
         // pmxcfs never overwrites a newer local file (pve-cluster `src/pmxcfs/dcdb.c`).
-        let remedy = match local_version > version {
-            true => RECOVER,
-            false => "to update corosync's copy of the file, run systemctl restart pve-cluster",
+        let remedy = if local_version > version {
+            RECOVER
+        } else {
+            "to update corosync's copy of the file, run systemctl restart pve-cluster"
         };
         return Finding::failed(finding, remedy);
     }

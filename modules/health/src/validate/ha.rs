@@ -84,15 +84,14 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
     if manager.is_disarmed() {
         let mut offline_with_guests = offline;
         offline_with_guests.retain(|name| !manager.placed_on(name).is_empty());
-        let hint = match offline_with_guests.is_empty() {
-            true => "run ha-manager crm-command arm-ha".to_owned(),
-            false => {
-                format!(
-                    "{} may still be running guests: {}",
-                    offline_with_guests.join(", "),
-                    disarm::offline_remedy(&manager)
-                )
-            }
+        let hint = if offline_with_guests.is_empty() {
+            "run ha-manager crm-command arm-ha".to_owned()
+        } else {
+            format!(
+                "{} may still be running guests: {}",
+                offline_with_guests.join(", "),
+                disarm::offline_remedy(&manager)
+            )
         };
         return Finding::failed(
             "HA is disarmed: if a node fails, its guests are not restarted elsewhere",

@@ -83,18 +83,19 @@ fn find_obstacle(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<O
         Err(obstacle) => return Ok(Some(obstacle)),
     };
     let [target_address] = addresses.as_slice() else {
-        return Ok(Some(match addresses.is_empty() {
-            true => Obstacle::on_target(
+        return Ok(Some(if addresses.is_empty() {
+            Obstacle::on_target(
                 format!("that node has no address in the migration network {network}"),
                 "assign it an address in that network, or correct pve_migration_network".to_owned(),
-            ),
-            false => Obstacle::on_target(
+            )
+        } else {
+            Obstacle::on_target(
                 format!(
                     "that node has several addresses in the migration network {network}: {}",
                     addresses.join(", ")
                 ),
                 "remove all but one of these addresses, or correct pve_migration_network".to_owned(),
-            ),
+            )
         }));
     };
     let mut own_addresses = facts.addresses.iter().map(|entry| entry.address.as_str());
@@ -275,9 +276,10 @@ mod tests {
             fake.on(|_, cmd| {
                 let address_json =
                     r#"[{"ifname": "nic1", "addr_info": [{"local": "10.89.0.11", "prefixlen": 24}]}]"#;
-                let (code, stdout) = match cmd.args.contains(&"root@10.89.0.11".to_owned()) {
-                    true => (SSH_FAILED, String::new()),
-                    false => (0, format!("{MARKER}\n{address_json}\n")),
+                let (code, stdout) = if cmd.args.contains(&"root@10.89.0.11".to_owned()) {
+                    (SSH_FAILED, String::new())
+                } else {
+                    (0, format!("{MARKER}\n{address_json}\n"))
                 };
                 (cmd.program == "ssh").then_some(Ok(Output {
                     code: Some(code),
@@ -330,9 +332,12 @@ mod tests {
 
     #[test]
     fn target_is_not_blamed_for_the_ssh_configuration_of_the_source() {
-        let finding = run_with("", |cmd| match cmd.line().contains("-F /dev/null") {
-            true => Ok(output(0, "sddc-pve\n", "")),
-            false => Ok(output(255, "", "ssh: connect to host 10.88.0.11 port 2222: Connection refused")),
+        let finding = run_with("", |cmd| {
+            if cmd.line().contains("-F /dev/null") {
+                Ok(output(0, "sddc-pve\n", ""))
+            } else {
+                Ok(output(255, "", "ssh: connect to host 10.88.0.11 port 2222: Connection refused"))
+            }
         });
         assert!(finding.is_unmet() && finding.caused_by.is_empty(), "{finding:?}");
         assert!(finding.hint.contains("/root/.ssh/config") && finding.hint.contains("pve3"), "{finding:?}");

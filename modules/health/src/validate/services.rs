@@ -50,16 +50,18 @@ pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         if state.enabled.starts_with("masked") {
             commands.push(format!("\"systemctl unmask {name}\""));
         }
-        commands.push(match is_stopped {
-            true => format!("\"systemctl enable --now {name}\""),
-            false => format!("\"systemctl enable {name}\""),
+        commands.push(if is_stopped {
+            format!("\"systemctl enable --now {name}\"")
+        } else {
+            format!("\"systemctl enable {name}\"")
         });
     }
-    match problems.is_empty() {
-        true => Finding::passed("the services for guests and scheduled jobs are running and enabled"),
-        false => Finding::failed(
+    if problems.is_empty() {
+        Finding::passed("the services for guests and scheduled jobs are running and enabled")
+    } else {
+        Finding::failed(
             format!("{}{}", subject.expected.location(&facts.node), problems.join("; ")),
             format!("run {}", commands.join(" and ")),
-        ),
+        )
     }
 }

@@ -96,9 +96,10 @@ impl Subject<'_> {
         hint: &str,
     ) -> anyhow::Result<Finding> {
         let problems = self.problems(|pool| serious(pool).or_else(|| minor(pool)));
-        self.if_inspected(match problems.is_empty() || !self.problems(serious).is_empty() {
-            true => Finding::failed_if_any(&problems, hint),
-            false => Finding::warned(problems.join("; "), hint),
+        self.if_inspected(if problems.is_empty() || !self.problems(serious).is_empty() {
+            Finding::failed_if_any(&problems, hint)
+        } else {
+            Finding::warned(problems.join("; "), hint)
         })
     }
 }

@@ -94,9 +94,10 @@ fn begin(member: &Member, text: &str) -> Result<Option<Move>, String> {
         )
     })?;
     if address == from.ip {
-        return match prefix.is_none_or(|prefix| prefix == from.prefix) {
-            true => Ok(None),
-            false => Err(invalid("to change only the prefix length, use sddc.pve.network")),
+        return if prefix.is_none_or(|prefix| prefix == from.prefix) {
+            Ok(None)
+        } else {
+            Err(invalid("to change only the prefix length, use sddc.pve.network"))
         };
     }
     if address.is_ipv6() != from.ip.is_ipv6() {

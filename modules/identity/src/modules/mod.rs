@@ -61,9 +61,10 @@ fn diff(preview: &Preview) -> Diff {
 }
 
 fn changes<R: Returns>(changed: &[String]) -> Outcome<R> {
-    match changed.is_empty() {
-        true => Outcome::unchanged("nothing is left to change on this node"),
-        false => Outcome::changed(format!("changed {}", changed.join(", "))),
+    if changed.is_empty() {
+        Outcome::unchanged("nothing is left to change on this node")
+    } else {
+        Outcome::changed(format!("changed {}", changed.join(", ")))
     }
 }
 

@@ -81,9 +81,10 @@ impl Rename {
     /// depend on a name such as `pve1.storage.example.com`.
     pub(super) fn in_hosts(&self, line: &str) -> String {
         let mut names = line.split('#').next().unwrap_or_default().split_whitespace().skip(1);
-        match names.any(|name| name.eq_ignore_ascii_case(&self.from)) {
-            true => replace_name(line, &self.from, &self.to),
-            false => line.to_owned(),
+        if names.any(|name| name.eq_ignore_ascii_case(&self.from)) {
+            replace_name(line, &self.from, &self.to)
+        } else {
+            line.to_owned()
         }
     }
 

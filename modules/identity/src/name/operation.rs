@@ -269,11 +269,12 @@ impl Request {
         run.deadline.wait(node, "pmxcfs to announce the new name", Duration::from_millis(200), || {
             let members = pmxcfs::members(node)?;
             Ok(
-                match members.nodename == *to
+                if members.nodename == *to
                     && members.nodelist.get(to).is_some_and(|member| member.ip.is_some())
                 {
-                    true => Progress::Done(()),
-                    false => Progress::Pending(format!("it runs as {}", members.nodename)),
+                    Progress::Done(())
+                } else {
+                    Progress::Pending(format!("it runs as {}", members.nodename))
                 },
             )
         })?;

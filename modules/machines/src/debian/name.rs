@@ -71,10 +71,11 @@ impl HostName {
         let entries =
             [NodeEntry { name: short.clone(), address: address.to_string(), other_addresses: Vec::new() }];
         let text = hosts_file::with_nodes(text, cluster, short, &entries);
-        match hosts_file::addresses(&text, fqdn).contains(&entries[0].address) {
-            true => text,
+        if hosts_file::addresses(&text, fqdn).contains(&entries[0].address) {
+            text
+        } else {
             // Programs treat the first name on the first line as the fully qualified name.
-            false => format!("{address} {fqdn} {short}\n{text}"),
+            format!("{address} {fqdn} {short}\n{text}")
         }
     }
 }

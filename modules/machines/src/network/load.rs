@@ -49,9 +49,10 @@ pub(super) fn apply_staged(
     );
     let errors = output.stdout.lines().chain(output.stderr.lines()).map(str::trim);
     let errors: Vec<&str> = errors.filter(|line| line.contains("error")).take(2).collect();
-    match errors.is_empty() {
-        true => wait_result,
-        false => wait_result.with_context(|| format!("ifupdown2 reports {:?}", errors.join(" | "))),
+    if errors.is_empty() {
+        wait_result
+    } else {
+        wait_result.with_context(|| format!("ifupdown2 reports {:?}", errors.join(" | ")))
     }
 }
 

@@ -143,9 +143,12 @@ fn future_holder(change: &Change, route: &links::Route) -> Option<String> {
     let holder = stack.take(after.by_name.len() + 1).last()?;
     let is_unchanged = before.by_name.get(holder) == after.by_name.get(holder);
     let is_gateway = before.by_name.get(&route.link).is_some_and(|old| old.gateways[family].is_some());
-    let keeps_route = |new: &Interface| match is_gateway {
-        true => new.gateways[family].is_some(),
-        false => route.is_advertised || new.methods[family].is_some() || !new.addresses[family].is_empty(),
+    let keeps_route = |new: &Interface| {
+        if is_gateway {
+            new.gateways[family].is_some()
+        } else {
+            route.is_advertised || new.methods[family].is_some() || !new.addresses[family].is_empty()
+        }
     };
     (is_unchanged || after.by_name.get(holder).is_some_and(keeps_route)).then(|| holder.to_owned())
 }

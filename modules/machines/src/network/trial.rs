@@ -223,12 +223,10 @@ impl Trial {
         let mut remaining = load::restore(node, &self.previous_text, &self.new_text, &self.known_mismatches)?;
         remaining
             .extend(snat_result.err().map(|error| format!("the SNAT rules of SDN were not ({error:#})")));
-        self.rollback_reason = Some(match remaining.is_empty() {
-            true => format!("the previous network configuration was restored: {reason}"),
-            false => format!(
-                "{reason}. The previous file was restored, but {}: reboot the node",
-                remaining.join("; ")
-            ),
+        self.rollback_reason = Some(if remaining.is_empty() {
+            format!("the previous network configuration was restored: {reason}")
+        } else {
+            format!("{reason}. The previous file was restored, but {}: reboot the node", remaining.join("; "))
         });
         self.save(node)?;
         ROLLBACK.clear(node)

@@ -313,9 +313,10 @@ impl DesiredNode {
     fn fill_webhook(&self, draft: &mut Draft, report: &ReportTarget) {
         let section = "post-installation-webhook";
         let mut url = format!("https://{}/installed/{}", report.server, self.name);
-        match report.supports_token {
-            true => draft.set(section, "auth-token", report.token.expose_secret()),
-            false => url = format!("{url}/{}", report.token.expose_secret()),
+        if report.supports_token {
+            draft.set(section, "auth-token", report.token.expose_secret())
+        } else {
+            url = format!("{url}/{}", report.token.expose_secret())
         }
         draft.set(section, "url", url);
         draft.set(section, "cert-fingerprint", report.fingerprint.to_string());

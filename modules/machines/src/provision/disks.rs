@@ -41,12 +41,13 @@ pub enum Selection {
 
 /// Rejects a name or pattern that refers to an eMMC or SD card.
 pub(super) fn ensure_not_mmc(name: &str) -> Result<(), String> {
-    match name.contains("mmcblk") || name.contains("by-id/mmc-") {
-        true => Err(format!(
+    if name.contains("mmcblk") || name.contains("by-id/mmc-") {
+        Err(format!(
             "disk {name:?} is an eMMC or SD card, which the Proxmox VE installer wipes and then fails to install on: \
-             choose another disk, or install Debian on it and let sddc.pve.provision add Proxmox VE"
-        )),
-        false => Ok(()),
+         choose another disk, or install Debian on it and let sddc.pve.provision add Proxmox VE"
+        ))
+    } else {
+        Ok(())
     }
 }
 

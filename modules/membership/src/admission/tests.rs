@@ -188,9 +188,12 @@ fn only_writes_that_pmxcfs_refuses_are_retried_and_only_for_a_limited_time() {
     {
         let fake = fake::Fake::standalone("pve1", "10.88.0.11");
         let elapsed_seconds = || fake.machine().clock.as_secs();
-        let result = join_lock::retry_until_quorate(&fake.node(), || match elapsed_seconds() < fails_until {
-            true => Err(anyhow::Error::new(std::io::Error::from(errno)).context("cannot consume the token")),
-            false => Ok(()),
+        let result = join_lock::retry_until_quorate(&fake.node(), || {
+            if elapsed_seconds() < fails_until {
+                Err(anyhow::Error::new(std::io::Error::from(errno)).context("cannot consume the token"))
+            } else {
+                Ok(())
+            }
         });
         assert_eq!((result.is_ok(), elapsed_seconds()), (succeeds, expected_seconds), "{errno}");
     }

@@ -410,10 +410,7 @@ fn ensure_audited(node: &Node, token: Option<&RegisteredToken>) -> anyhow::Resul
 /// this one.
 fn perform(node: &Node, member_operation: impl Operation) -> anyhow::Result<Report> {
     operation::perform(node, member_operation, ADMISSION_TIMEOUT).map_err(|error| {
-        match error.is::<operation::Failed>() {
-            true => error,
-            false => Busy(format!("{error:#}")).into(),
-        }
+        if error.is::<operation::Failed>() { error } else { Busy(format!("{error:#}")).into() }
     })
 }
 

@@ -56,9 +56,10 @@ pub(super) fn warning(
     let (id, other_id) = (&own.id, &other.id);
     let has_disks =
         [VM_DISK, VM_STATE, CONTAINER_VOLUME].iter().any(|content| required.contents.contains(*content));
-    let risk = match has_disks {
-        true => "Its disks will appear under both IDs, the second time as unused: do not delete them",
-        false => "Its files will appear under both IDs: do not delete them as duplicates",
+    let risk = if has_disks {
+        "Its disks will appear under both IDs, the second time as unused: do not delete them"
+    } else {
+        "Its files will appear under both IDs: do not delete them as duplicates"
     };
     let (verb, condition) = match doubt {
         Some(servers) => ("may be", format!("If {servers} are the same server, merge")),

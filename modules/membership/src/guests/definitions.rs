@@ -274,9 +274,10 @@ fn value_to_text(key: &str, value: &Value) -> String {
 fn canonical(mut settings: Properties, scope: Scope<'_>) -> Properties {
     settings.retain(|key, value| is_compared(key, value));
     for (key, value) in &mut settings {
-        *value = match is_secret(key) {
-            true => scope.digest(value.as_bytes()),
-            false => Vec::from_iter(value.lines().map(properties::sorted)).join("\n"),
+        *value = if is_secret(key) {
+            scope.digest(value.as_bytes())
+        } else {
+            Vec::from_iter(value.lines().map(properties::sorted)).join("\n")
         };
     }
     settings

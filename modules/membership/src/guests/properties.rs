@@ -58,9 +58,10 @@ pub(super) fn summary(descriptions: &[String]) -> String {
 pub(super) fn of(section: &Section, is_boolean: impl Fn(&str) -> bool) -> Properties {
     let mut properties = Properties::new();
     for (key, values) in section.to_map() {
-        match is_boolean(&key) {
-            true => properties.extend(section.flag(&key).map(|flag| (key, u8::from(flag).to_string()))),
-            false => values.lines().for_each(|value| append(&mut properties, &key, value)),
+        if is_boolean(&key) {
+            properties.extend(section.flag(&key).map(|flag| (key, u8::from(flag).to_string())))
+        } else {
+            values.lines().for_each(|value| append(&mut properties, &key, value))
         }
     }
     properties

@@ -223,9 +223,10 @@ fn is_default(storage: &Storage, key: &str, value: &str) -> bool {
 
 fn describe(difference: &Difference<'_>) -> String {
     let values = [difference.own, difference.cluster];
-    match values.into_iter().flatten().all(|value| is_public(difference.key, value)) {
-        true => difference.describe(),
-        false => difference.describe_key(),
+    if values.into_iter().flatten().all(|value| is_public(difference.key, value)) {
+        difference.describe()
+    } else {
+        difference.describe_key()
     }
 }
 

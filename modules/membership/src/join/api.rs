@@ -210,9 +210,10 @@ fn copy_idle_database(run: &Run<'_>, snapshot: &mut Snapshot<'_>) -> anyhow::Res
     run.deadline.wait(run.node, "pmxcfs to be idle for a moment", Duration::from_millis(50), || {
         let before = sizes_and_mtimes();
         snapshot.take(files)?;
-        match sizes_and_mtimes() == before {
-            true => Ok(Progress::Done(())),
-            false => Ok(Progress::Pending("its database changed while it was being copied".to_owned())),
+        if sizes_and_mtimes() == before {
+            Ok(Progress::Done(()))
+        } else {
+            Ok(Progress::Pending("its database changed while it was being copied".to_owned()))
         }
     })
 }

@@ -37,9 +37,10 @@ pub fn node_problems(facts: &NodeFacts, links: &[LinkAddress], ignores_guests: b
         ));
     }
     for leftover in facts.leftovers.iter().filter(|leftover| leftover.id != "unfinished-operation") {
-        let remedy = match leftover.id == FORMER_NAME {
-            true => "move them first",
-            false => "separate the node as described in pvecm(1)",
+        let remedy = if leftover.id == FORMER_NAME {
+            "move them first"
+        } else {
+            "separate the node as described in pvecm(1)"
         };
         problems.push(format!(
             "{} is left over from an earlier cluster: {}; {remedy}",
@@ -151,9 +152,10 @@ pub fn stable_cluster(node: &Node, peer: &Peer<'_>) -> anyhow::Result<Option<Pee
         let cluster = peer.cluster()?;
         let is_unstable =
             cluster.as_ref().is_some_and(|cluster| !cluster.is_quorate && !cluster.has_pending_node);
-        Ok(match is_unstable && !deadline.is_expired(node) {
-            true => Progress::Pending("the peer has no quorum".to_owned()),
-            false => Progress::Done(cluster),
+        Ok(if is_unstable && !deadline.is_expired(node) {
+            Progress::Pending("the peer has no quorum".to_owned())
+        } else {
+            Progress::Done(cluster)
         })
     })
 }

@@ -228,12 +228,11 @@ fn retire_workers(node: &Node) -> anyhow::Result<()> {
 /// A running daemon is signalled directly. A reload through systemd would load all of the API's Perl code again just to
 /// send this signal (PVE/Daemon.pm, `$reload_daemon`), and would not reload pveproxy until pvedaemon is done.
 fn trigger_reload(node: &Node, unit: &str) -> anyhow::Result<()> {
-    match services::query(node, &[unit], COMMAND_TIMEOUT)?[unit].is_active() {
+    if services::query(node, &[unit], COMMAND_TIMEOUT)?[unit].is_active() {
         // systemd 247 in PVE 7 does not have `--kill-whom`. Later versions accept this option as an abbreviation of it.
-        true => {
-            services::systemctl(node, &["kill", "--signal=HUP", "--kill-who=main", unit], COMMAND_TIMEOUT)
-        }
-        false => services::systemctl(node, &["reload-or-restart", "--no-block", unit], COMMAND_TIMEOUT),
+        services::systemctl(node, &["kill", "--signal=HUP", "--kill-who=main", unit], COMMAND_TIMEOUT)
+    } else {
+        services::systemctl(node, &["reload-or-restart", "--no-block", unit], COMMAND_TIMEOUT)
     }
 }
 

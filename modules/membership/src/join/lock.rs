@@ -135,10 +135,11 @@ impl LockWaiter<'_> {
             return Ok(waiting_for(std::slice::from_ref(&lock.node)));
         }
         self.failed_attempts += 1;
-        match self.failed_attempts < MAX_ATTEMPTS {
-            true => Ok(Progress::Pending(format!("{error:#}"))),
-            false => Err(error
-                .context("cannot create the group that prevents other nodes from joining at the same time")),
+        if self.failed_attempts < MAX_ATTEMPTS {
+            Ok(Progress::Pending(format!("{error:#}")))
+        } else {
+            Err(error
+                .context("cannot create the group that prevents other nodes from joining at the same time"))
         }
     }
 

@@ -27,9 +27,10 @@ pub fn separate(run: &mut Run<'_>, cleanup: impl FnOnce(&Node) -> anyhow::Result
     // pmxcfs continues in the background and may keep the output streams open. It is ready once /etc/pve is mounted.
     node.run_ok(&Cmd::new("pmxcfs", ["-l"], Duration::from_secs(3)))?;
     run.deadline.wait(node, "pmxcfs in local mode", POLL_INTERVAL, || {
-        Ok(match node.exists(MEMBERS_FILE) {
-            true => Progress::Done(()),
-            false => Progress::Pending("/etc/pve is empty".to_owned()),
+        Ok(if node.exists(MEMBERS_FILE) {
+            Progress::Done(())
+        } else {
+            Progress::Pending("/etc/pve is empty".to_owned())
         })
     })?;
     // The files that make this node a member are removed first. If pmxcfs found the configuration, it would reconnect
@@ -75,9 +76,10 @@ pub(crate) fn start_pmxcfs(run: &Run<'_>) -> anyhow::Result<()> {
 fn stop_local_pmxcfs(run: &Run<'_>) -> anyhow::Result<()> {
     run.node.run_ok(&Cmd::new("killall", ["pmxcfs"], SERVICE_TIMEOUT))?;
     run.deadline.wait(run.node, "pmxcfs in local mode to exit", POLL_INTERVAL, || {
-        Ok(match run.node.exists(MEMBERS_FILE) {
-            true => Progress::Pending("/etc/pve is still mounted".to_owned()),
-            false => Progress::Done(()),
+        Ok(if run.node.exists(MEMBERS_FILE) {
+            Progress::Pending("/etc/pve is still mounted".to_owned())
+        } else {
+            Progress::Done(())
         })
     })
 }

@@ -262,12 +262,10 @@ fn simulate(
     let is_paused =
         primary.facts().and_then(|facts| facts.cluster.as_ref()?.qdevice_paused.as_ref()).is_some();
     if pauses_device || request.may_pause_device && is_paused && !plan.joins.is_empty() {
-        let (device, afterwards) = match qdevice::is_useful(&batch.after.nodes) {
-            true => (DeviceOutcome::Restored, "and set up again afterwards"),
-            false => (
-                DeviceOutcome::Removed,
-                "and not set up again, because an odd number of nodes does not need one",
-            ),
+        let (device, afterwards) = if qdevice::is_useful(&batch.after.nodes) {
+            (DeviceOutcome::Restored, "and set up again afterwards")
+        } else {
+            (DeviceOutcome::Removed, "and not set up again, because an odd number of nodes does not need one")
         };
         plan.notes.push(format!("the quorum device will be removed before the nodes join, {afterwards}"));
         (plan.device, batch.after.has_qdevice) = (Some(device), device == DeviceOutcome::Restored);

@@ -314,12 +314,11 @@ fn plan_creation(request: &Request, decisions: &mut Decisions, plan: &mut Plan) 
             packages::token_coefficient(primary.facts().and_then(|facts| facts.version.as_ref()))
         }),
     });
-    let reason = match is_creating(primary) {
-        true => {
-            "an earlier run is still creating the cluster or was interrupted: this run will wait for it or recover \
-             it first"
-        }
-        false => "no cluster exists yet: will create it",
+    let reason = if is_creating(primary) {
+        "an earlier run is still creating the cluster or was interrupted: this run will wait for it or recover \
+         it first"
+    } else {
+        "no cluster exists yet: will create it"
     };
     decisions.insert(primary.name.clone(), Decision { action: Action::Create, reason: reason.to_owned() });
     plan.primary = Some(primary.name.clone());

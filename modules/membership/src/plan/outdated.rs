@@ -15,15 +15,16 @@ pub(super) fn decide(request: &Request, cluster: &Cluster<'_>, decisions: &mut D
     let diagnosis = recovery::diagnose(&request.cluster_name, &request.nodes);
     for problem in diagnosis.diagnoses.iter().filter(|problem| problem.id == "older-configuration") {
         let is_safe = problem.action == recovery::Action::SyncConfig;
-        let decision = match is_safe {
-            true => Decision {
+        let decision = if is_safe {
+            Decision {
                 action: Action::None,
                 reason: format!(
                     "{}: it will receive the cluster's corosync.conf and rejoin",
                     problem.finding
                 ),
-            },
-            false => refusal(format!("{}: {}", problem.finding, problem.remedy())),
+            }
+        } else {
+            refusal(format!("{}: {}", problem.finding, problem.remedy()))
         };
         if !decisions.contains_key(&problem.node) {
             outdated.extend(is_safe.then(|| problem.node.clone()));

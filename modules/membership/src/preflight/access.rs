@@ -34,9 +34,12 @@ pub(super) fn sshd_allows_root_login(context: &Context<'_>) -> anyhow::Result<Fi
     if problems.is_empty() {
         return Finding::passed("root can log in with a key");
     }
-    let describe = |(problem, names): &(String, Vec<&str>)| match names.len() == logins.len() {
-        true => problem.clone(),
-        false => format!("{problem} for logins from {}", names.join(", ")),
+    let describe = |(problem, names): &(String, Vec<&str>)| {
+        if names.len() == logins.len() {
+            problem.clone()
+        } else {
+            format!("{problem} for logins from {}", names.join(", "))
+        }
     };
     let finding = problems.iter().map(describe).collect::<Vec<_>>().join("; ");
     let hint = "migrations log in as root, so allow root to log in with a key (PermitRootLogin prohibit-password, \
@@ -105,9 +108,10 @@ fn check_member_keys(context: &Context<'_>) -> anyhow::Result<Finding> {
             "the cluster's authorized_keys file does not restrict any of this node's keys",
         );
     }
-    let hint = match shadows.iter().all(|shadow| shadow.is_cloud_init_block) {
-        true => "pve_cluster_trust removes the lines that cloud-init wrote: run sddc.pve.trust",
-        false => "remove these lines, or remove the keys from the node's own file",
+    let hint = if shadows.iter().all(|shadow| shadow.is_cloud_init_block) {
+        "pve_cluster_trust removes the lines that cloud-init wrote: run sddc.pve.trust"
+    } else {
+        "remove these lines, or remove the keys from the node's own file"
     };
     Finding::warned(
         format!(

@@ -119,9 +119,10 @@ pub(super) fn no_name_clash(context: &Context<'_>) -> anyhow::Result<Finding> {
             }
         }
     }
-    match has_member_facts {
-        true => Finding::passed("the node's name and addresses are not in use in the cluster"),
-        false => Finding::skipped("no facts are available from any member"),
+    if has_member_facts {
+        Finding::passed("the node's name and addresses are not in use in the cluster")
+    } else {
+        Finding::skipped("no facts are available from any member")
     }
 }
 
@@ -185,13 +186,14 @@ pub(super) fn corosync_not_running(context: &Context<'_>) -> anyhow::Result<Find
         return Finding::skipped(IN_TRANSITION);
     }
     let is_active = context.facts.services.get("corosync").is_some_and(|unit| unit.is_active());
-    match is_active || context.facts.quorum.is_some() {
-        false => Finding::passed("corosync is not running"),
-        true => Finding::failed(
+    if !(is_active || context.facts.quorum.is_some()) {
+        Finding::passed("corosync is not running")
+    } else {
+        Finding::failed(
             "corosync is running, although the node is not in the requested cluster",
             "if \"corosync-cmapctl totem.cluster_name\" shows the intended cluster, correct cluster_name. Otherwise \
-             remove the node from that cluster with sddc.pve.reset or, if corosync is the only leftover, run \
-             \"systemctl disable --now corosync\"",
-        ),
+         remove the node from that cluster with sddc.pve.reset or, if corosync is the only leftover, run \
+         \"systemctl disable --now corosync\"",
+        )
     }
 }

@@ -63,12 +63,13 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
             hint,
         );
     }
-    match undetermined.is_empty() {
-        true => Finding::passed("the rules accept the cluster's packets"),
-        false => Finding::passed(format!(
+    if undetermined.is_empty() {
+        Finding::passed("the rules accept the cluster's packets")
+    } else {
+        Finding::passed(format!(
             "found no rule that drops the cluster's packets, but some rules could not be evaluated ({})",
             abbreviated_list(&undetermined)
-        )),
+        ))
     }
 }
 

@@ -37,11 +37,14 @@ pub(super) fn hosts_file_persists(context: &Context<'_>) -> anyhow::Result<Findi
     let Some(config) = cloud_init::read(context.node)? else {
         return Finding::skipped("cloud-init does not run on this node");
     };
-    let hint = |setting: &Setting, line: &str| match setting.is_from_instance_data() {
-        true => format!(
-            "set \"{line}\" in the host's user data, or disable cloud-init with touch /etc/cloud/cloud-init.disabled"
-        ),
-        false => format!("add \"{line}\" to /etc/cloud/cloud.cfg.d/99-pve.cfg"),
+    let hint = |setting: &Setting, line: &str| {
+        if setting.is_from_instance_data() {
+            format!(
+                "set \"{line}\" in the host's user data, or disable cloud-init with touch /etc/cloud/cloud-init.disabled"
+            )
+        } else {
+            format!("add \"{line}\" to /etc/cloud/cloud.cfg.d/99-pve.cfg")
+        }
     };
     if let Some(setting) = cloud_init::managed_hosts(&config) {
         let template = context.node.read("/etc/cloud/templates/hosts.debian.tmpl")?.unwrap_or_default();
@@ -111,13 +114,13 @@ pub(super) fn address_current(context: &Context<'_>) -> anyhow::Result<Finding> 
     let certificate =
         context.node.read(&format!("/etc/pve/nodes/{}/pve-ssl.pem", facts.node))?.unwrap_or_default();
     let command = Cmd::new("openssl", ["x509", "-noout", "-checkip", current.as_str()], context.timeout);
-    match context.node.run(&command.stdin(SecretString::from(certificate)))?.stdout.contains("does NOT match")
-    {
-        false => Finding::passed(format!("the address {current} is used consistently")),
-        true => Finding::warned(
+    if !context.node.run(&command.stdin(SecretString::from(certificate)))?.stdout.contains("does NOT match") {
+        Finding::passed(format!("the address {current} is used consistently"))
+    } else {
+        Finding::warned(
             format!("the node's certificate does not include its address {current}"),
             "run pvecm updatecerts --force, then systemctl reload-or-restart pveproxy",
-        ),
+        )
     }
 }
 

@@ -179,11 +179,10 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
                 "the rules are in /etc/pve/firewall/cluster.fw and are applied by pve-firewall",
             );
         }
-        return match context.is_requested("firewall-open") {
-            true => Finding::failed(format!("{unit} is not installed"), hint),
-            false => Finding::skipped(format!(
-                "{unit} is not installed, so the firewall is managed by other means"
-            )),
+        return if context.is_requested("firewall-open") {
+            Finding::failed(format!("{unit} is not installed"), hint)
+        } else {
+            Finding::skipped(format!("{unit} is not installed, so the firewall is managed by other means"))
         };
     }
     if !state.is_active() || !state.is_enabled() {
@@ -196,13 +195,14 @@ pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
             format!("run systemctl restart {unit}"),
         );
     }
-    match firewall::is_open_to_all(context.node)? {
-        false => Finding::passed("the firewall rules are active"),
-        true => Finding::warned(
+    if !firewall::is_open_to_all(context.node)? {
+        Finding::passed("the firewall rules are active")
+    } else {
+        Finding::warned(
             format!("{unit} accepts connections from any address, ahead of all other rules"),
             "to accept only the cluster nodes and this controller, run \"rm \
-             /etc/systemd/system/sddc-pve-firewall.service\", then sddc.pve.site or the role sddc.pve.node_prepare",
-        ),
+         /etc/systemd/system/sddc-pve-firewall.service\", then sddc.pve.site or the role sddc.pve.node_prepare",
+        )
     }
 }
 

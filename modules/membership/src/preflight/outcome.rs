@@ -99,9 +99,10 @@ pub(super) fn links_connected(context: &Context<'_>) -> anyhow::Result<Finding> 
     let deadline = Deadline::after(node, LINK_TIMEOUT);
     let problems = deadline.wait(node, "the links to come up", Duration::from_secs(1), || {
         let problems = describe_down_links(&cfgtool::query(node, context.timeout)?.unwrap_or_default().links);
-        Ok(match problems.is_empty() || deadline.is_expired(node) {
-            true => Progress::Done(problems),
-            false => Progress::Pending(problems.join("; ")),
+        Ok(if problems.is_empty() || deadline.is_expired(node) {
+            Progress::Done(problems)
+        } else {
+            Progress::Pending(problems.join("; "))
         })
     })?;
     if problems.is_empty() {

@@ -123,9 +123,10 @@ fn wait_until_listening(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     deadline.wait(node, &condition, POLL_INTERVAL, || {
         let is_listening =
             |address: IpAddr| node.connect(SocketAddr::new(address, PORT), Duration::from_secs(2)).is_ok();
-        Ok(match loopback_addresses.into_iter().any(is_listening) {
-            true => Progress::Done(()),
-            false => Progress::Pending("cannot connect to the port".to_owned()),
+        Ok(if loopback_addresses.into_iter().any(is_listening) {
+            Progress::Done(())
+        } else {
+            Progress::Pending("cannot connect to the port".to_owned())
         })
     })
 }

@@ -187,9 +187,10 @@ fn wait_until_started(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
             return Ok(Progress::Pending(format!("still starting: {}", starting.join(", "))));
         }
         let is_mounted = services.get("pve-cluster").is_some_and(|unit| unit.is_active());
-        Ok(match is_mounted && !observe::is_pmxcfs_quorate(node)? {
-            true => Progress::Pending("pmxcfs does not report quorum yet".to_owned()),
-            false => Progress::Done(()),
+        Ok(if is_mounted && !observe::is_pmxcfs_quorate(node)? {
+            Progress::Pending("pmxcfs does not report quorum yet".to_owned())
+        } else {
+            Progress::Done(())
         })
     })
 }
@@ -237,9 +238,10 @@ fn start_services(node: &Node, deadline: Deadline) -> anyhow::Result<String> {
     services::systemctl(node, &args_for("start"), SERVICE_TIMEOUT)?;
     let started = format!("started {}", stopped.join(", "));
     // Until corosync and pmxcfs have connected, the next diagnosis would report the node as broken.
-    Ok(match stopped.iter().any(|unit| ["corosync", "pve-cluster"].contains(unit)) {
-        true => format!("{started}; the node is {}", await_quorum(node, deadline)),
-        false => started,
+    Ok(if stopped.iter().any(|unit| ["corosync", "pve-cluster"].contains(unit)) {
+        format!("{started}; the node is {}", await_quorum(node, deadline))
+    } else {
+        started
     })
 }
 

@@ -110,11 +110,12 @@ fn advise_copying(problem: &mut Problem, cluster: &Cluster<'_>, source: &str, pa
     let node = cluster.inventory.iter().find(|node| node.name == problem.node && !node.address.is_empty());
     let address = node.map_or(problem.node.clone(), |node| node.address.clone());
     let host = if address.contains(':') { format!("[{address}]") } else { address.clone() };
-    let command = match cluster.is_online(&problem.node) && cluster.is_online(source) {
-        true => format!("scp -p {path} root@{host}:{path}"),
-        false => format!(
+    let command = if cluster.is_online(&problem.node) && cluster.is_online(source) {
+        format!("scp -p {path} root@{host}:{path}")
+    } else {
+        format!(
             "scp -p {path} root@{host}:{path} && ssh root@{address} 'systemctl reset-failed corosync; systemctl restart corosync'"
-        ),
+        )
     };
     problem.run_on(source, command);
 }
@@ -254,10 +255,10 @@ fn check_announced_address(diagnosis: &mut Diagnosis, facts: &NodeFacts) {
     else {
         return;
     };
-    let (action, hint) = match facts.name_addresses.first().is_some_and(|address| facts.has_address(address))
-    {
-        true => (Action::Restart, "restart pve-cluster, which resolves the node's name again"),
-        false => (Action::Manual, "map the node's name to its current address in its /etc/hosts"),
+    let (action, hint) = if facts.name_addresses.first().is_some_and(|address| facts.has_address(address)) {
+        (Action::Restart, "restart pve-cluster, which resolves the node's name again")
+    } else {
+        (Action::Manual, "map the node's name to its current address in its /etc/hosts")
     };
     let finding = format!("pmxcfs announces the address {announced}, which is not configured on the node");
     diagnosis.add(action, "old-address", &facts.node, finding, hint);

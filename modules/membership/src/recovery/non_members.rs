@@ -36,9 +36,10 @@ fn advise_if_lost(problem: &mut Problem, cluster: Option<&Cluster<'_>>) {
         }
         Some(cluster) if cluster.has_quorum() && !cluster.is_forced() => {
             problem.hint.push_str(". Only if it is permanently lost, remove it");
-            problem.run_playbook(match lost_members::depends_on_device(cluster.conf) {
-                true => lost_members::command(&cluster.conf.offline()),
-                false => format!("sddc.pve.remove -e pve_remove={}", problem.node),
+            problem.run_playbook(if lost_members::depends_on_device(cluster.conf) {
+                lost_members::command(&cluster.conf.offline())
+            } else {
+                format!("sddc.pve.remove -e pve_remove={}", problem.node)
             });
         }
         Some(_) => {}
@@ -175,9 +176,10 @@ fn advise_reset(problem: &mut Problem, cluster_name: &str, inventory: &[DesiredN
     let guests = all_facts.into_iter().filter(|facts| !facts.leftovers.is_empty()).filter_map(guest_list);
     let guests = Vec::from_iter(guests).join(",");
     "no member is left, so remove the leftovers. Each node keeps its guests".clone_into(&mut problem.hint);
-    problem.run_playbook(match guests.is_empty() {
-        true => format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}"),
-        false => format!("sddc.pve.reset -e pve_reset_confirm={cluster_name} -e pve_reset_guests={guests}"),
+    problem.run_playbook(if guests.is_empty() {
+        format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}")
+    } else {
+        format!("sddc.pve.reset -e pve_reset_confirm={cluster_name} -e pve_reset_guests={guests}")
     });
 }
 
@@ -234,10 +236,11 @@ fn advise_lowering_votes(problem: &mut Problem, cluster: &Cluster<'_>, facts: &N
     if cluster.has_quorum() || online.is_empty() || !missing.iter().all(has_left) {
         return;
     }
-    problem.hint = match cluster.reference.ha.resources.is_empty() || facts.guests.is_empty() {
-        true => "restore quorum without its vote, so that it can be removed".to_owned(),
-        false => "shut down its HA guests, because HA will start them on a member. Then restore quorum without its vote"
-            .to_owned(),
+    problem.hint = if cluster.reference.ha.resources.is_empty() || facts.guests.is_empty() {
+        "restore quorum without its vote, so that it can be removed".to_owned()
+    } else {
+        "shut down its HA guests, because HA will start them on a member. Then restore quorum without its vote"
+    .to_owned()
     };
     let votes: u32 = online.iter().map(|conf_node| conf_node.votes).sum();
     problem.run_on(&cluster.reference.node, format!("pvecm expected {votes}"));

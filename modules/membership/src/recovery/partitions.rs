@@ -84,9 +84,10 @@ fn is_explained(diagnosis: &Diagnosis, cluster: &Cluster<'_>, name: &str) -> boo
 fn report_second_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, other: &NodeFacts) {
     let expected_votes = |facts: &NodeFacts| facts.quorum.as_ref().map(|quorum| quorum.expected_votes);
     let is_removed = cluster.conf.node(&other.node).is_none();
-    let (kept, given_up) = match !is_removed && expected_votes(cluster.reference) < expected_votes(other) {
-        true => (other, cluster.reference),
-        false => (cluster.reference, other),
+    let (kept, given_up) = if !is_removed && expected_votes(cluster.reference) < expected_votes(other) {
+        (other, cluster.reference)
+    } else {
+        (cluster.reference, other)
     };
     let (kept, name) = (&kept.node, &given_up.node);
     let finding = format!(
@@ -103,9 +104,10 @@ fn report_second_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, other:
 fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
     let partitions = cluster.members.iter().map(|(facts, _)| cluster.partition_name(online_ids(facts)));
     let partitions = BTreeSet::from_iter(partitions.filter(|partition| !partition.is_empty()));
-    let finding = match partitions.is_empty() {
-        true => "corosync is not running on any reachable member".to_owned(),
-        false => format!("no member has quorum; partitions: {}", Vec::from_iter(partitions).join(" | ")),
+    let finding = if partitions.is_empty() {
+        "corosync is not running on any reachable member".to_owned()
+    } else {
+        format!("no member has quorum; partitions: {}", Vec::from_iter(partitions).join(" | "))
     };
     let (alive, silent): (Vec<&ClusterNode>, Vec<&ClusterNode>) =
         cluster.conf.nodes.iter().partition(|conf_node| is_alive(cluster, conf_node));

@@ -106,8 +106,11 @@ fn reload_api(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     );
     let output = node.run(&cmd)?;
     let address = names::own_address(node)?;
-    observe::wait_for_api(node, address, deadline).map(drop).with_context(|| match output.is_success() {
-        true => "pveproxy was reloaded".to_owned(),
-        false => format!("pveproxy could not be reloaded: {}", output.tail().replace('\n', " | ")),
+    observe::wait_for_api(node, address, deadline).map(drop).with_context(|| {
+        if output.is_success() {
+            "pveproxy was reloaded".to_owned()
+        } else {
+            format!("pveproxy could not be reloaded: {}", output.tail().replace('\n', " | "))
+        }
     })
 }

@@ -178,15 +178,16 @@ pub fn plan(facts: &Facts) -> anyhow::Result<Plan> {
         ..Plan::default()
     };
     for entry in &facts.shadowing_entries {
-        match entry.is_cloud_init_block {
-            true => plan.cloud_init_blocks.push(entry.clone()),
-            false => plan.notes.push(format!(
-                "a key authorised for root in {} is restricted to the forced command in {} line {}, which sshd reads \
-                 first: remove one of the two entries",
-                sshd::OWN_KEYS,
-                root_keys::SHARED,
-                entry.line
-            )),
+        if entry.is_cloud_init_block {
+            plan.cloud_init_blocks.push(entry.clone())
+        } else {
+            plan.notes.push(format!(
+            "a key authorised for root in {} is restricted to the forced command in {} line {}, which sshd reads \
+             first: remove one of the two entries",
+            sshd::OWN_KEYS,
+            root_keys::SHARED,
+            entry.line
+        ))
         }
     }
     for KnownHosts { path, content, link_target } in &facts.known_hosts_files {

@@ -215,12 +215,13 @@ impl Path {
         if round_trip.fastest >= limits.latency || self.loss >= limits.loss || self.has_mtu_mismatch() {
             return Grade::Bad;
         }
-        match round_trip.median < GOOD_LATENCY_MS.min(limits.latency)
+        if round_trip.median < GOOD_LATENCY_MS.min(limits.latency)
             && round_trip.jitter < GOOD_LATENCY_MS
             && self.loss == 0.0
         {
-            true => Grade::Good,
-            false => Grade::Fair,
+            Grade::Good
+        } else {
+            Grade::Fair
         }
     }
 

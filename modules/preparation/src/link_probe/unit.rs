@@ -143,9 +143,10 @@ pub fn stop(node: &Node, deadline: Deadline) -> anyhow::Result<Option<Listener>>
 
 /// Stops a running responder, because corosync needs its ports.
 pub fn release_ports(node: &Node) -> anyhow::Result<()> {
-    match is_running(node) {
-        true => stop(node, Deadline::after(node, Duration::from_secs(20))).map(drop),
-        false => Ok(()),
+    if is_running(node) {
+        stop(node, Deadline::after(node, Duration::from_secs(20))).map(drop)
+    } else {
+        Ok(())
     }
 }
 

@@ -93,9 +93,10 @@ impl AddressChange {
     /// Fails with `error` if this run would move the node's name. Otherwise a refusal would prevent nothing, so only
     /// the restart is postponed.
     fn postpone_or_refuse(self, error: anyhow::Error, facts: &NodeFacts) -> anyhow::Result<Self> {
-        match self.has_name_moved(facts) {
-            true => Ok(Self { obstacle: Some(format!("{error:#}")), ..self }),
-            false => Err(error),
+        if self.has_name_moved(facts) {
+            Ok(Self { obstacle: Some(format!("{error:#}")), ..self })
+        } else {
+            Err(error)
         }
     }
 

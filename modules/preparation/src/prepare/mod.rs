@@ -152,9 +152,10 @@ pub fn apply(node: &Node, request: &Request, plan: &Plan, deadline: Deadline) ->
 
 /// Disables the enterprise repository unless the node has a subscription, because apt cannot read it without one.
 pub fn disable_enterprise_unless_subscribed(node: &Node) -> anyhow::Result<()> {
-    match tools::apt::has_subscription(node)? {
-        true => Ok(()),
-        false => write(node, &repositories::pending_changes(node, Repository::NoSubscription)?),
+    if tools::apt::has_subscription(node)? {
+        Ok(())
+    } else {
+        write(node, &repositories::pending_changes(node, Repository::NoSubscription)?)
     }
 }
 

@@ -118,12 +118,11 @@ fn plan(desired: Repository, release: &str, major: u32, existing: &[File]) -> an
         if major >= FIRST_DEB822_RELEASE { (deb822, one_line) } else { (one_line, deb822) };
     let render = if managed_path == deb822 { apt_sources::format_stanza } else { apt_sources::format_line };
     let texts: Vec<String> = entries.iter().map(render).collect();
-    let after = match texts.is_empty() {
-        true => String::new(),
-        false => {
-            "# Written by the role sddc.pve.node_prepare (pve_repository).\n".to_owned()
-                + &texts.join(if managed_path == deb822 { "\n" } else { "" })
-        }
+    let after = if texts.is_empty() {
+        String::new()
+    } else {
+        "# Written by the role sddc.pve.node_prepare (pve_repository).\n".to_owned()
+            + &texts.join(if managed_path == deb822 { "\n" } else { "" })
     };
     for (path, after) in [(managed_path, after), (obsolete, String::new())] {
         let before = existing.iter().find(|file| file.path == path).map_or("", |file| &file.text);
@@ -197,9 +196,10 @@ mod tests {
     fn apply(fake: &Fake, desired: Repository) -> Vec<String> {
         let changes = pending_changes(&fake.node(), desired).unwrap();
         for change in &changes {
-            match change.after.is_empty() {
-                true => std::fs::remove_file(fake.path(&change.path)).unwrap(),
-                false => fake.write(&change.path, &change.after),
+            if change.after.is_empty() {
+                std::fs::remove_file(fake.path(&change.path)).unwrap()
+            } else {
+                fake.write(&change.path, &change.after)
             }
         }
         changes

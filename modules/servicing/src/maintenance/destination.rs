@@ -51,11 +51,12 @@ pub(super) fn target_nodes<'a>(
 ) -> Result<Targets<'a>, Vec<String>> {
     let mut reasons = candidate.obstacles();
     reasons.extend(unknown_settings(candidate).filter(|_| !request.is_ignored(UNKNOWN_SETTINGS)));
-    let targets = match candidate.facts.is_managed(candidate.guest) {
-        true => ha_targets(candidate, rules, request, other_nodes, budget),
-        false => unmanaged_targets(candidate, request, other_nodes, budget)
+    let targets = if candidate.facts.is_managed(candidate.guest) {
+        ha_targets(candidate, rules, request, other_nodes, budget)
+    } else {
+        unmanaged_targets(candidate, request, other_nodes, budget)
             .map(|nodes| Targets { nodes, is_left_to_ha: false })
-            .map_err(|reasons| [unusable_replicas(candidate, other_nodes), reasons].concat()),
+            .map_err(|reasons| [unusable_replicas(candidate, other_nodes), reasons].concat())
     };
     match targets {
         Ok(targets) if reasons.is_empty() => Ok(targets),
@@ -83,11 +84,10 @@ fn unknown_settings(candidate: &Candidate<'_>) -> Option<String> {
     let (sid, keys) = (candidate.guest.sid(), &candidate.guest.config.unknown_keys);
     let mut rules =
         candidate.facts.rules.iter().filter(|rule| rule.list("resources").contains(&sid.as_str()));
-    let problem = match keys.is_empty() {
-        true => {
-            rules.find_map(|rule| Some(format!("its HA rule {} has {}", rule.id, rule.unrecognised()?)))?
-        }
-        false => format!("it has {}", keys.join(", ")),
+    let problem = if keys.is_empty() {
+        rules.find_map(|rule| Some(format!("its HA rule {} has {}", rule.id, rule.unrecognised()?)))?
+    } else {
+        format!("it has {}", keys.join(", "))
     };
     Some(format!(
         "{problem}, which this version of the collection does not recognise: if the guest can be migrated regardless, \
@@ -125,9 +125,10 @@ fn rejection_reason(
     });
     let copy_not_allowed = (!copy_sizes.is_empty() && !request.local_disks).then(|| {
         let ids = Vec::from_iter(copy_sizes.keys().copied()).join(", ");
-        let remedy = match candidate.facts.is_managed(candidate.guest) {
-            true => ", and HA would copy them: set pve_maintenance_local_disks=true to allow this",
-            false => ": set pve_maintenance_local_disks=true to copy them to the target node",
+        let remedy = if candidate.facts.is_managed(candidate.guest) {
+            ", and HA would copy them: set pve_maintenance_local_disks=true to allow this"
+        } else {
+            ": set pve_maintenance_local_disks=true to copy them to the target node"
         };
         format!("its disks are on local storage {ids}{remedy}")
     });

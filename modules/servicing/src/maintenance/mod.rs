@@ -184,13 +184,14 @@ impl Operation for Request {
         let remaining_record = Record::load_for(run.node, own_name, true)?;
         let migrated = remaining_record.iter().flat_map(|record| &record.moved);
         let migrated: Vec<String> = migrated.map(|guest| format!("{} on {}", guest.vmid, guest.to)).collect();
-        let note = match migrated.is_empty() {
-            true => String::new(),
-            false => format!(
+        let note = if migrated.is_empty() {
+            String::new()
+        } else {
+            format!(
                 ". Guests that were already migrated keep running on their new nodes ({}): to migrate them back \
-                 and end any maintenance, run sddc.pve.maintenance -e pve_maintenance={own_name} -e pve_maintenance_state=absent",
+             and end any maintenance, run sddc.pve.maintenance -e pve_maintenance={own_name} -e pve_maintenance_state=absent",
                 migrated.join(", ")
-            ),
+            )
         };
         run.warn(format!("{}{note}", describe_return(run.node, own_name)?));
         // The rollback is incomplete if guests are still on other nodes, or if a guest may still power off.
@@ -200,9 +201,10 @@ impl Operation for Request {
 
 /// Describes the state of a node after a temporary maintenance.
 pub fn describe_return(node: &Node, name: &str) -> anyhow::Result<String> {
-    Ok(match stays_in_maintenance(node, name)? {
-        true => format!("{name} stays in maintenance, as before"),
-        false => format!("{name} is back in service"),
+    Ok(if stays_in_maintenance(node, name)? {
+        format!("{name} stays in maintenance, as before")
+    } else {
+        format!("{name} is back in service")
     })
 }
 

@@ -83,10 +83,15 @@ impl<'a> Candidate<'a> {
         // Proxmox VE requires the storage to be enabled on the source node too (PVE/Storage.pm,
         // `storage_check_enabled`).
         let unavailable = config.used_storages().into_iter().filter(|id| !self.storages.contains_key(*id));
-        reasons.extend(unavailable.map(|id| match self.facts.capabilities.storages.get(id).is_some() {
-            true => format!("it uses storage {id}, which is disabled or restricted to other nodes: enable the storage (pvesm set \
-                 {id} --disable 0)"),
-            false => format!("it uses storage {id}, which does not exist: remove that disk or image from the guest's hardware"),
+        reasons.extend(unavailable.map(|id| {
+            if self.facts.capabilities.storages.get(id).is_some() {
+                format!(
+                    "it uses storage {id}, which is disabled or restricted to other nodes: enable the storage (pvesm set \
+                     {id} --disable 0)"
+                )
+            } else {
+                format!("it uses storage {id}, which does not exist: remove that disk or image from the guest's hardware")
+            }
         }));
         reasons.extend(
             config
@@ -224,12 +229,11 @@ impl<'a> Candidate<'a> {
         {
             return false;
         }
-        match self.is_vm() {
+        if self.is_vm() {
             // The saved VM state and the cloud-init drive are transferred separately from the VM.
-            true => {
-                !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_regenerated
-            }
-            false => !self.facts.capabilities.storages.migrates_snapshots(&disk.storage),
+            !(self.is_replicated() && disk.is_replicated) && disk.key != "vmstate" && !disk.is_regenerated
+        } else {
+            !self.facts.capabilities.storages.migrates_snapshots(&disk.storage)
         }
     }
 

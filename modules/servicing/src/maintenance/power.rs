@@ -80,9 +80,10 @@ fn shut_down(
     // For an HA guest, the command exits before the shutdown takes place.
     let description = format!("{} to shut down (command output: {message})", guest.display_name());
     Deadline::after(node, timeout.max(SHUTDOWN_TIMEOUT)).wait(node, &description, POLL_INTERVAL, || {
-        Ok(match is_running(node, own_name, guest.vmid)? {
-            true => Progress::Pending("the guest is still running and may still power off".to_owned()),
-            false => Progress::Done(()),
+        Ok(if is_running(node, own_name, guest.vmid)? {
+            Progress::Pending("the guest is still running and may still power off".to_owned())
+        } else {
+            Progress::Done(())
         })
     })?;
     record_request(None).map(|()| "the guest is stopped")
@@ -132,9 +133,10 @@ pub(super) fn start(run: &mut Run<'_>, own_name: &str, guest: &StoppedGuest) -> 
     let description =
         format!("{} to start (command output: {})", guest.display_name(), message.replace('\n', " | "));
     run.deadline.within(node, Duration::from_secs(60)).wait(node, &description, POLL_INTERVAL, || {
-        Ok(match is_running(node, own_name, guest.vmid)? {
-            true => Progress::Done(((), "the guest is running".to_owned())),
-            false => Progress::Pending("the guest is stopped".to_owned()),
+        Ok(if is_running(node, own_name, guest.vmid)? {
+            Progress::Done(((), "the guest is running".to_owned()))
+        } else {
+            Progress::Pending("the guest is stopped".to_owned())
         })
     })
 }

@@ -91,9 +91,10 @@ impl Record {
     /// maintenance alone, whereas any other request covers all of the record.
     pub(crate) fn load_for(node: &Node, name: &str, is_temporary: bool) -> anyhow::Result<Option<Self>> {
         let record = Self::load(node, name)?;
-        Ok(match is_temporary {
-            true => record.filter(|record| record.is_temporary || record.is_in_service),
-            false => record.map(Self::into_permanent),
+        Ok(if is_temporary {
+            record.filter(|record| record.is_temporary || record.is_in_service)
+        } else {
+            record.map(Self::into_permanent)
         })
     }
 

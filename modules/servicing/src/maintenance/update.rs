@@ -81,12 +81,11 @@ pub struct PendingUpdates {
 pub fn find_updates(node: &Node, timeout: Duration) -> anyhow::Result<PendingUpdates> {
     if let Err(error) = apt::refresh(node, timeout) {
         let is_enterprise = apt::sources(node)?.iter().any(|source| source.uses_host(apt::ENTERPRISE_HOST));
-        let remedy = match is_enterprise && !apt::has_subscription(node)? {
-            true => {
-                "the enterprise repository requires a subscription: enter a subscription key, or run sddc.pve.site \
-                 with -e pve_repository=no-subscription"
-            }
-            false => "fix the source that apt reports, or wait until it is reachable",
+        let remedy = if is_enterprise && !apt::has_subscription(node)? {
+            "the enterprise repository requires a subscription: enter a subscription key, or run sddc.pve.site \
+             with -e pve_repository=no-subscription"
+        } else {
+            "fix the source that apt reports, or wait until it is reachable"
         };
         bail!("apt cannot read its package sources ({error:#}): {remedy}");
     }

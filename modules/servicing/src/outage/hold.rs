@@ -192,9 +192,10 @@ impl Hold {
         if has_changed {
             services::systemctl(node, &["daemon-reload"], TOOL_TIMEOUT)?;
         }
-        match unstarted.is_empty() {
-            true => [PATH, UNSAVED].into_iter().try_for_each(|path| node.remove(path).map(drop)),
-            false => Self { guests: unstarted, ..Self::default() }.save(node),
+        if unstarted.is_empty() {
+            [PATH, UNSAVED].into_iter().try_for_each(|path| node.remove(path).map(drop))
+        } else {
+            Self { guests: unstarted, ..Self::default() }.save(node)
         }
     }
 }

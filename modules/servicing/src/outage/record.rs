@@ -56,9 +56,10 @@ impl Outage {
             return Ok(());
         }
         let _lock = ClusterLock::acquire(node, LOCK, deadline.within(node, LOCK_TIMEOUT))?;
-        match node.pmxcfs().exists(OUTAGE)? {
-            true => Self::update(node, |outage| _ = outage.without_watchdog.insert(own_name.to_owned())),
-            false => Ok(()),
+        if node.pmxcfs().exists(OUTAGE)? {
+            Self::update(node, |outage| _ = outage.without_watchdog.insert(own_name.to_owned()))
+        } else {
+            Ok(())
         }
     }
 

@@ -132,8 +132,9 @@ fn move_to(guest: &StoppedGuest, own_name: &str, target: &str) -> String {
 }
 
 fn unreplicated(comparison: &Comparison) -> String {
-    match comparison.unreplicated_disks.is_empty() {
-        true => String::new(),
-        false => format!(". Replication does not cover {}", comparison.unreplicated_disks.join(", ")),
+    if comparison.unreplicated_disks.is_empty() {
+        String::new()
+    } else {
+        format!(". Replication does not cover {}", comparison.unreplicated_disks.join(", "))
     }
 }

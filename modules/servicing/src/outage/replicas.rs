@@ -66,17 +66,18 @@ pub fn compare(
     }
     let names = BTreeSet::from_iter(jobs.iter().map(|job| job.target.as_str()).chain([own_name]));
     let listings = Listings::from_iter(names.into_iter().map(|name| {
-        let datasets = match is_lost && name == own_name {
-            true => Ok(storages
+        let datasets = if is_lost && name == own_name {
+            Ok(storages
                 .iter()
                 .filter_map(|storage| Some((storage.zfs_pool()?.to_owned(), Dataset::default())))
-                .collect()),
-            false => zfs::list(node, name, &storages).map(|mut datasets| {
+                .collect())
+        } else {
+            zfs::list(node, name, &storages).map(|mut datasets| {
                 guests
                     .iter()
                     .for_each(|guest| zfs::forget_housekeeping(node, name, &mut datasets, guest.vmid));
                 datasets
-            }),
+            })
         };
         (name.to_owned(), datasets.map_err(|error| format!("{error:#}")))
     }));
@@ -112,9 +113,10 @@ impl Subject<'_> {
             Ok(datasets)
         };
         for job in jobs {
-            let disks = match job.target == self.own_name {
-                true => Err("the job does not record which node has the other copy".to_owned()),
-                false => disks_on(&job.target, &names, listings),
+            let disks = if job.target == self.own_name {
+                Err("the job does not record which node has the other copy".to_owned())
+            } else {
+                disks_on(&job.target, &names, listings)
             };
             compared_jobs.push(((*job).clone(), own_disks.as_ref().and(disks.as_ref()).err().cloned()));
             copies.insert(job.target.clone(), disks.clone().and_then(|_| copy_on(&job.target)));

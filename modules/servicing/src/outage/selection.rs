@@ -83,9 +83,10 @@ impl Selection {
             let advice = comparisons.get(&guest.vmid).map_or_else(String::new, |comparison| {
                 replica_advice::for_missing_disk(node, &guest, own_name, comparison, is_managed)
             });
-            self.notes.push(match is_managed {
-                true => format!("HA cannot start {name} on {own_name} yet: {reason}{advice}"),
-                false => format!("{name} on {own_name} stays stopped: {reason}{advice}"),
+            self.notes.push(if is_managed {
+                format!("HA cannot start {name} on {own_name} yet: {reason}{advice}")
+            } else {
+                format!("{name} on {own_name} stays stopped: {reason}{advice}")
             });
             unstartable.insert(guest.vmid);
         }
@@ -94,9 +95,10 @@ impl Selection {
         let ha_guests = resources::guests_in_state(node, |state| state != "ignored")?;
         let started = resources::guests_in_state(node, |state| state == "started")?;
         for guest in local_guests.into_iter().filter(|guest| !managed.contains(&guest.vmid)) {
-            let should_start = match ha_guests.contains(&guest.vmid) {
-                true => started.contains(&guest.vmid),
-                false => starts_on_boot(node, own_name, &guest)?,
+            let should_start = if ha_guests.contains(&guest.vmid) {
+                started.contains(&guest.vmid)
+            } else {
+                starts_on_boot(node, own_name, &guest)?
             };
             if unstartable.contains(&guest.vmid) {
                 self.kept_stopped.push(guest);

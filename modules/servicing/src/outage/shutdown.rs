@@ -288,17 +288,23 @@ impl<'n> Shutdown<'n> {
         let osds = ceph::osds_up(node).unwrap_or(0);
         // Unprepared members are powered off first. Proxmox VE shuts their guests down with the node, and has the whole
         // timeout to do so.
-        let mut failed = self.run_on_all_members(|shutdown, name| match shutdown.is_prepared(name) {
-            true => Ok(String::new()),
-            false => shutdown.ssh(name, &["systemctl", "poweroff"], TOOL_TIMEOUT),
+        let mut failed = self.run_on_all_members(|shutdown, name| {
+            if shutdown.is_prepared(name) {
+                Ok(String::new())
+            } else {
+                shutdown.ssh(name, &["systemctl", "poweroff"], TOOL_TIMEOUT)
+            }
         });
         self.shut_down_by_order(osds);
         let remaining = self.guest_deadline.remaining(node);
         let args = ["guests".to_owned(), remaining.as_secs().to_string(), osds.to_string()];
         let timeout = remaining + self.deadline.remaining(node).saturating_sub(remaining) / 2;
-        failed.extend(self.run_on_all_members(|shutdown, name| match shutdown.is_prepared(name) {
-            true => shutdown.run_on_member(name, &args, timeout),
-            false => Ok(String::new()),
+        failed.extend(self.run_on_all_members(|shutdown, name| {
+            if shutdown.is_prepared(name) {
+                shutdown.run_on_member(name, &args, timeout)
+            } else {
+                Ok(String::new())
+            }
         }));
         let has_stopped_all_guests = |name: &String| {
             self.members.contains_key(name) && !failed.contains_key(name) && !self.unprepared.contains(name)
@@ -369,9 +375,10 @@ impl<'n> Shutdown<'n> {
                 let recipients =
                     Vec::from_iter(names.iter().filter(|name| !failed.contains_key(*name)).cloned());
                 failed.extend(self.run_on_all_members(|shutdown, name| {
-                    match recipients.iter().any(|other| other == name) {
-                        true => shutdown.run_on_member(name, &args, patience(name)),
-                        false => Ok(String::new()),
+                    if recipients.iter().any(|other| other == name) {
+                        shutdown.run_on_member(name, &args, patience(name))
+                    } else {
+                        Ok(String::new())
                     }
                 }));
             }
@@ -412,9 +419,10 @@ impl<'n> Shutdown<'n> {
         let remaining = self.deadline.remaining(self.node);
         let args_for = |name: &str| {
             let powers_off_last = |name: &str| self.is_on_battery && name == self.own_name;
-            let powers_off_earlier = |other: &&String| match powers_off_last(name) {
-                true => *other != name,
-                false => {
+            let powers_off_earlier = |other: &&String| {
+                if powers_off_last(name) {
+                    *other != name
+                } else {
                     monitors.iter().any(|monitor_node| monitor_node == name)
                         && !monitors.contains(other)
                         && !powers_off_last(other)
@@ -429,9 +437,10 @@ impl<'n> Shutdown<'n> {
         };
         let args = BTreeMap::from_iter(self.members.keys().map(|name| (name.clone(), args_for(name))));
         let mut failed = self.run_on_all_members(|shutdown, name| {
-            match name != shutdown.own_name && shutdown.is_prepared(name) {
-                true => shutdown.run_on_member(name, &args[name], TOOL_TIMEOUT / 2),
-                false => Ok(String::new()),
+            if name != shutdown.own_name && shutdown.is_prepared(name) {
+                shutdown.run_on_member(name, &args[name], TOOL_TIMEOUT / 2)
+            } else {
+                Ok(String::new())
             }
         });
         let local_result = member::run_step(self.node, &args[&self.own_name]);

@@ -106,9 +106,10 @@ impl Operation for Request {
                     ));
                 }
             }
-            match is_held {
-                true => Hold { guests: failed_guests.clone(), ..hold.clone() }.save(node),
-                false => Hold::release(node, failed_guests.clone()),
+            if is_held {
+                Hold { guests: failed_guests.clone(), ..hold.clone() }.save(node)
+            } else {
+                Hold::release(node, failed_guests.clone())
             }?;
             if !is_held && let Err(error) = failback::release(node, &self.own) {
                 run.warn(format!(

@@ -211,9 +211,10 @@ fn has_supported_version(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if version.major + 1 < *major {
         return Finding::failed(finding, "upgrade one major release at a time");
     }
-    match packages::missing(subject.node, &[format!("pve-manager>={minimum}")])?.is_empty() {
-        true => Finding::passed(finding),
-        false => Finding::failed(finding, "run sddc.pve.update first"),
+    if packages::missing(subject.node, &[format!("pve-manager>={minimum}")])?.is_empty() {
+        Finding::passed(finding)
+    } else {
+        Finding::failed(finding, "run sddc.pve.update first")
     }
 }
 
@@ -230,12 +231,10 @@ fn is_up_to_date(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let updates = update::find_updates(subject.node, subject.parameters.timeout)?;
     let names: Vec<&str> = updates.packages.iter().map(|change| change.name.as_str()).collect();
-    match names.is_empty() {
-        true => Finding::passed(""),
-        false => Finding::failed(
-            format!("updates are pending: {}", abbreviate(&names)),
-            "run sddc.pve.update first",
-        ),
+    if names.is_empty() {
+        Finding::passed("")
+    } else {
+        Finding::failed(format!("updates are pending: {}", abbreviate(&names)), "run sddc.pve.update first")
     }
 }
 
@@ -316,9 +315,10 @@ fn removes_nothing(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(changes) = &subject.dry_run else { return Finding::skipped("APT could not simulate the upgrade") };
     let removed = changes.iter().filter(|change| change.to.is_none()).map(|change| change.name.as_str());
     let removed: Vec<&str> = removed.filter(|name| !name.starts_with("lib")).collect();
-    match removed.is_empty() {
-        true => Finding::passed(format!("{} packages will change", changes.len())),
-        false => Finding::failed(format!("the upgrade will remove {}", removed.join(", ")), ""),
+    if removed.is_empty() {
+        Finding::passed(format!("{} packages will change", changes.len()))
+    } else {
+        Finding::failed(format!("the upgrade will remove {}", removed.join(", ")), "")
     }
 }
 
@@ -330,11 +330,10 @@ fn boots_new_kernel(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             "unpin it as described under \"Host Bootloader\" in the Proxmox VE manual",
         );
     }
-    match packages::versions(subject.node, &["linux-image-amd64"])?.is_empty() {
-        true => Finding::passed(""),
-        false => {
-            Finding::failed("the Debian kernel package linux-image-amd64 is installed", "remove that package")
-        }
+    if packages::versions(subject.node, &["linux-image-amd64"])?.is_empty() {
+        Finding::passed("")
+    } else {
+        Finding::failed("the Debian kernel package linux-image-amd64 is installed", "remove that package")
     }
 }
 
@@ -360,13 +359,14 @@ fn updates_efi_loaders(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 }
 
 fn has_no_backup_server(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    match super::has_backup_server(subject.node)? {
-        true => Finding::failed(
+    if super::has_backup_server(subject.node)? {
+        Finding::failed(
             "Proxmox Backup Server is installed on this node and would also be upgraded to its next major release",
             "prepare it according to its own upgrade guide, keep a copy of important backups elsewhere, and accept \
-             this finding",
-        ),
-        false => Finding::passed(""),
+         this finding",
+        )
+    } else {
+        Finding::passed("")
     }
 }
 
@@ -396,12 +396,13 @@ fn keeps_network(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let blocks_boot = |line: &str| {
         line.trim().starts_with("post-up") && line.contains("restart frr") && !line.contains("is-active")
     };
-    match text.lines().any(blocks_boot) {
-        true => Finding::failed(
+    if text.lines().any(blocks_boot) {
+        Finding::failed(
             format!("a post-up line in {FILE} restarts FRR, which would make the boot hang"),
             "change that line to restart FRR only if it is already active",
-        ),
-        false => Finding::passed(""),
+        )
+    } else {
+        Finding::passed("")
     }
 }
 

@@ -63,9 +63,10 @@ pub(super) fn merged(file: &Conffile, local: &str, packaged: &str) -> Option<Str
         return None;
     }
     let lines: String = added.iter().flat_map(|line| [line.trim(), "\n"]).collect();
-    Some(match lines.is_empty() {
-        true => packaged.to_owned(),
-        false => format!("{}\n\n{}{lines}{}", packaged.trim_end(), file.delimiters.0, file.delimiters.1),
+    Some(if lines.is_empty() {
+        packaged.to_owned()
+    } else {
+        format!("{}\n\n{}{lines}{}", packaged.trim_end(), file.delimiters.0, file.delimiters.1)
     })
 }
 

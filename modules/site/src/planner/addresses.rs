@@ -17,9 +17,10 @@ pub(super) fn assess(hosts: &[Host], nodes: &[DesiredNode]) -> Result<Vec<String
             .map_err(|error| Failure::new(format!("nothing was changed: {error:#}")))?;
         // A restart that is postponed is reported when the node is prepared.
         let Some(AddressChange { from, to, obstacle: None }) = change else { continue };
-        let certificate = match host.variables.cluster.as_ref().is_some_and(|role_vars| role_vars.pve_trust) {
-            true => "Its certificate is renewed, unless it has a custom one.",
-            false => "Afterwards, run sddc.pve.trust to renew its certificate.",
+        let certificate = if host.variables.cluster.as_ref().is_some_and(|role_vars| role_vars.pve_trust) {
+            "Its certificate is renewed, unless it has a custom one."
+        } else {
+            "Afterwards, run sddc.pve.trust to renew its certificate."
         };
         lines.push(format!(
             "{} moves from {from} to {to}: pve-cluster is restarted on it. {certificate}",

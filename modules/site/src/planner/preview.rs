@@ -71,12 +71,11 @@ pub(super) fn lines(cluster_name: &str, hosts: &[Host], cluster_plan: &ClusterPl
 fn headline(name: &str, cluster_plan: &ClusterPlan) -> String {
     let is_default = name == DEFAULT_NAME;
     if cluster_plan.is_creating() {
-        let note = match is_default {
-            true => {
-                "This is the default name, and it cannot be changed later: set cluster_name to choose a different \
-                 one."
-            }
-            false => "Its name cannot be changed later.",
+        let note = if is_default {
+            "This is the default name, and it cannot be changed later: set cluster_name to choose a different \
+             one."
+        } else {
+            "Its name cannot be changed later."
         };
         return format!("The cluster {name} will be created. {note}");
     }

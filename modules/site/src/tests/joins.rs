@@ -13,11 +13,12 @@ fn run_batch(run: &mut TestRun, names: &[&str]) -> Value {
         (run.admitted.clone(), json!({ "batch": names, "admissions": run.admitted["shared_data"] }));
     let joined = run.run_module("cluster_join", &admitted["join_args"], |_| None::<()>);
     run.run_task(|run, host| {
-        match joined[host]["failed"] == true
+        if joined[host]["failed"] == true
             || admitted["failed_admissions"].as_array().unwrap().contains(&json!(host))
         {
-            true => run.run_on_host(host, "recover_failed_join", extra_args.clone()),
-            false => json!({ "skipped": true }),
+            run.run_on_host(host, "recover_failed_join", extra_args.clone())
+        } else {
+            json!({ "skipped": true })
         }
     });
     run.run_once("finish_batch", extra_args)
@@ -154,9 +155,12 @@ fn reason_for_a_failed_join_is_shown_once_even_if_the_member_fails_too() {
     for is_revoked in [true, false] {
         let mut run = TestRun::fresh(2).with_variable("pve_join_method", json!("auto"));
         run.run_to_locked_plan();
-        run.stub = Box::new(move |_, module, args| match is_join(module, args) {
-            true => Some(fails("no corosync")),
-            false => (args["id"] == "id1" && !is_revoked).then(|| fails("not revoked")),
+        run.stub = Box::new(move |_, module, args| {
+            if is_join(module, args) {
+                Some(fails("no corosync"))
+            } else {
+                (args["id"] == "id1" && !is_revoked).then(|| fails("not revoked"))
+            }
         });
         let results = [run_batch(&mut run, &["pve2"]), run.run_on_host("pve2", "unlock_node", json!({}))];
         let has_reason = results.map(|result| result["msg"].to_string().contains("no corosync"));

@@ -153,9 +153,12 @@ impl Member {
                 ["pvesr", "disable", _] => continue,
                 ["pvesr", "enable", id] => {
                     let text = self.fake.machine().read(JOBS);
-                    let enable = |section: &str| match section.starts_with(&format!("local: {id}\n")) {
-                        true => section.replace("\tdisable 1\n", ""),
-                        false => section.to_owned(),
+                    let enable = |section: &str| {
+                        if section.starts_with(&format!("local: {id}\n")) {
+                            section.replace("\tdisable 1\n", "")
+                        } else {
+                            section.to_owned()
+                        }
                     };
                     self.fake.write(JOBS, text.split_inclusive("\n\n").map(enable).collect::<String>());
                 }

@@ -20,13 +20,14 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
     let Some(corosync) = world.corosync(node) else { return fail(1, connection_error(program)) };
     match (program, args) {
         // The exit code does not show whether the reload was refused (corosync-cfgtool.c, `reload_config_do`).
-        ("corosync-cfgtool", ["-R"]) => Ok(Some(match world.reload_corosync(node) {
-            true => output(0, "Reloading corosync.conf...\nDone\n", ""),
-            false => output(
+        ("corosync-cfgtool", ["-R"]) => Ok(Some(if world.reload_corosync(node) {
+            output(0, "Reloading corosync.conf...\nDone\n", "")
+        } else {
+            output(
                 0,
                 "Reloading corosync.conf...\n",
                 "Could not reload configuration. Error CS_ERR_INVALID_PARAM\n",
-            ),
+            )
         })),
         ("corosync-cfgtool", ["-s"]) => print(&link_status(&world, node, corosync)),
         ("corosync-cmapctl", ["runtime.members", "nodelist.node"]) => {

@@ -44,16 +44,20 @@ pub fn run(process: &Process, program: &str, args: &[&str]) -> Ran {
 
 /// Lists guests of one type. Without any, there is no heading either.
 fn list(guests: &[Guest], state_of: impl Fn(&Guest) -> &'static str) -> String {
-    let heading = guests.first().map_or("", |guest| match guest.is_container {
-        true => "VMID       Status     Lock         Name\n",
-        false => "      VMID NAME                 STATUS     MEM(MB)    BOOTDISK(GB) PID\n",
+    let heading = guests.first().map_or("", |guest| {
+        if guest.is_container {
+            "VMID       Status     Lock         Name\n"
+        } else {
+            "      VMID NAME                 STATUS     MEM(MB)    BOOTDISK(GB) PID\n"
+        }
     });
     let rows = guests.iter().map(|guest| {
         let (id, state) = (guest.id, state_of(guest));
         let name = guest.setting("name").or(guest.setting("hostname")).unwrap_or_default();
-        match guest.is_container {
-            true => format!("{id:<10} {state:<10} {:<12} {name}\n", ""),
-            false => format!("{id:>10} {name:<20} {state:<10} 512                8.00 0\n"),
+        if guest.is_container {
+            format!("{id:<10} {state:<10} {:<12} {name}\n", "")
+        } else {
+            format!("{id:>10} {name:<20} {state:<10} 512                8.00 0\n")
         }
     });
     heading.to_owned() + &String::from_iter(rows)

@@ -43,9 +43,12 @@ pub fn run_interactive(
     cmd: &Cmd,
     responder: &mut PromptResponder<'_>,
 ) -> Result<Output, RunError> {
-    run_model(process, cmd, |process| match cmd.line().starts_with("pvecm add ") {
-        true => pvecm_add::run_on_terminal(process, cmd, responder).map(Some),
-        false => Ok(None),
+    run_model(process, cmd, |process| {
+        if cmd.line().starts_with("pvecm add ") {
+            pvecm_add::run_on_terminal(process, cmd, responder).map(Some)
+        } else {
+            Ok(None)
+        }
     })
 }
 

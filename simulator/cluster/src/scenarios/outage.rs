@@ -130,9 +130,10 @@ fn start_goal(scenario: &Scenario, world: &World) -> Option<String> {
             // A node that could not finish its record also starts the guests with `onboot`, as at any other boot.
             let on_boot = on_boot(world, node);
             let (forgotten, missing) = (&world.nodes[node].guests.forgotten, &before - &running);
-            let is_excused = match missing.is_empty() {
-                true => forgotten.is_superset(&before) && running == &on_boot | &before,
-                false => forgotten.is_superset(&missing) && running == on_boot,
+            let is_excused = if missing.is_empty() {
+                forgotten.is_superset(&before) && running == &on_boot | &before
+            } else {
+                forgotten.is_superset(&missing) && running == on_boot
             };
             guest_problem(world, node, &before).filter(|_| !is_excused)
         })

@@ -195,9 +195,10 @@ fn find<'p>(path: &'p str, placeholder: &str) -> Option<(&'static Row, Option<&'
 fn matches<'t>(pattern: &str, text: &'t str, placeholder: &str) -> Option<Option<&'t str>> {
     let Some(start) = pattern.find(['*', '{']) else { return (pattern == text).then_some(None) };
     let (text, pattern) = (text.strip_prefix(&pattern[..start])?, &pattern[start..]);
-    let length = match pattern.starts_with('{') {
-        true => pattern.find('}')? + 1,
-        false => pattern.len() - pattern.trim_start_matches('*').len(),
+    let length = if pattern.starts_with('{') {
+        pattern.find('}')? + 1
+    } else {
+        pattern.len() - pattern.trim_start_matches('*').len()
     };
     let (wildcard, rest) = pattern.split_at(length);
     let is_end = |character: char| match wildcard {

@@ -109,12 +109,11 @@ fn content(node: &Node, name: &str, is_compressed: bool) -> anyhow::Result<Strin
 /// all of them. Otherwise older ones may have been rotated out, so counting starts at the first entry that the log
 /// contains or, if it contains none, at the newest entry.
 fn count_missing(log: &AuditLog, journal: &[Value]) -> usize {
-    let start = match log.is_complete {
-        true => 0,
-        false => {
-            let first_logged = journal.iter().position(|entry| log.entries.contains(entry));
-            first_logged.unwrap_or(journal.len().saturating_sub(1))
-        }
+    let start = if log.is_complete {
+        0
+    } else {
+        let first_logged = journal.iter().position(|entry| log.entries.contains(entry));
+        first_logged.unwrap_or(journal.len().saturating_sub(1))
     };
     journal[start..].iter().filter(|entry| !log.entries.contains(entry)).count()
 }

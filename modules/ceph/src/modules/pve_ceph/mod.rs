@@ -58,9 +58,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     }
     let step_names: Vec<String> = pending.iter().map(Step::name).collect();
     let restore_warnings = || -> anyhow::Result<Vec<String>> {
-        Ok(match args.reinstalled {
-            true => reinstall::missing_daemons(node, &own_name)?.warnings(&own_name),
-            false => Vec::new(),
+        Ok(if args.reinstalled {
+            reinstall::missing_daemons(node, &own_name)?.warnings(&own_name)
+        } else {
+            Vec::new()
         })
     };
     if pending.is_empty() {

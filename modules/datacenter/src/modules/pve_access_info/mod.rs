@@ -22,9 +22,10 @@ pub static MODULE: Module<Node, Output> = Module {
 
 /// Refuses to return secrets unless the task sets `no_log`.
 pub(crate) fn ensure_no_log(call: &Invocation) -> Result<(), Failure<Output>> {
-    match call.no_log || call.args::<Args>()?.secrets_of.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::new("the result would contain secrets: set no_log: true on the task")),
+    if call.no_log || call.args::<Args>()?.secrets_of.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::new("the result would contain secrets: set no_log: true on the task"))
     }
 }
 

@@ -292,9 +292,10 @@ fn assess(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Assessment> {
         bail!("this node is in cluster {actual_name:?}, not in {:?}", args.cluster_name);
     };
     let guests = recoverable::resources(node, cluster, &plan.after)?;
-    let replication = match args.replicate {
-        true => replication::plan(node, &guests, &args.replication_schedule)?,
-        false => replication::Plan::default(),
+    let replication = if args.replicate {
+        replication::plan(node, &guests, &args.replication_schedule)?
+    } else {
+        replication::Plan::default()
     };
     let (mut capacities, new_jobs) = (eligibility::capacities(&args.nodes), replication.new_jobs());
     replication.update(node, &mut capacities)?;

@@ -55,10 +55,8 @@ fn disarm_ha(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> W
     );
     if check_mode {
         let is_needed = disarm::is_needed(node)?;
-        let message = match is_needed {
-            true => "HA would be disarmed",
-            false => "no node would fence itself if quorum were lost",
-        };
+        let message =
+            if is_needed { "HA would be disarmed" } else { "no node would fence itself if quorum were lost" };
         return Ok(Outcome::new(is_needed, message).returning(Output { disarmed: false }));
     }
     args.audit.ensure_writable(node)?;

@@ -127,12 +127,11 @@ fn describe_ceph(
     );
     let mut osds = Map::new();
     for name in status.osds.keys().filter(is_member) {
-        let disk_names = match *name == facts.node {
-            true => {
-                let osd_disks = facts.disks.iter().filter(|disk| !disk.osds.is_empty());
-                Ok(osd_disks.map(|disk| disk.names.first().cloned()).collect())
-            }
-            false => disks::osd_disk_names(node, name, timeout),
+        let disk_names = if *name == facts.node {
+            let osd_disks = facts.disks.iter().filter(|disk| !disk.osds.is_empty());
+            Ok(osd_disks.map(|disk| disk.names.first().cloned()).collect())
+        } else {
+            disks::osd_disk_names(node, name, timeout)
         };
         match disk_names {
             Ok(disks) => {

@@ -29,10 +29,11 @@ pub static MODULE: Module<Node, Output> = Module {
     spec: &spec::SPEC,
     run: |node, call| {
         validate_views(&call.params["views"])?;
-        match call.params["report_only"] == true {
+        if call.params["report_only"] == true {
             // In a report, a missing Proxmox VE installation is a finding, not a failure.
-            true => run(node, call.args()?, call.check_mode),
-            false => module_support::requirements::on_proxmox(node, call, run),
+            run(node, call.args()?, call.check_mode)
+        } else {
+            module_support::requirements::on_proxmox(node, call, run)
         }
     },
 };

@@ -49,11 +49,10 @@ fn configure(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> W
     };
     let change = plan_change()?;
     if change.changed_names.is_empty() {
-        return Ok(match is_confirmed {
-            true => {
-                Outcome::changed("a new connection confirmed the network change").returning(Output::default())
-            }
-            false => outcome(&change, "", String::new()),
+        return Ok(if is_confirmed {
+            Outcome::changed("a new connection confirmed the network change").returning(Output::default())
+        } else {
+            outcome(&change, "", String::new())
         });
     }
     args.audit.ensure_writable(node)?;
@@ -73,11 +72,12 @@ fn configure(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> W
 }
 
 fn outcome(change: &Change, verb: &str, after: String) -> Outcome<Output> {
-    let outcome = match change.changed_names.is_empty() {
-        true => Outcome::unchanged("the network configuration is up to date"),
-        false => Outcome::changed(format!("{verb} {}", change.subjects().join(", ")))
+    let outcome = if change.changed_names.is_empty() {
+        Outcome::unchanged("the network configuration is up to date")
+    } else {
+        Outcome::changed(format!("{verb} {}", change.subjects().join(", ")))
             .diff(Diff::text(FILE, &change.text, after))
-            .diff(Diff::text(SIDE_EFFECTS, "", network::side_effects())),
+            .diff(Diff::text(SIDE_EFFECTS, "", network::side_effects()))
     };
     outcome.returning(Output::default())
 }

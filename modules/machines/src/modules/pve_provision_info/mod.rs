@@ -37,9 +37,10 @@ fn wait_for_change(node: &Node, args: &Args) -> anyhow::Result<Output> {
     let wait = |deadline: Deadline, previous_lines: &[String]| {
         deadline.wait(node, "the installation progress to change", POLL_INTERVAL, || {
             let snapshot = take_snapshot(node, &args.nodes)?;
-            Ok(match snapshot.is_over || snapshot.lines != previous_lines || deadline.is_expired(node) {
-                true => Progress::Done(snapshot),
-                false => Progress::Pending(snapshot.lines.join("; ")),
+            Ok(if snapshot.is_over || snapshot.lines != previous_lines || deadline.is_expired(node) {
+                Progress::Done(snapshot)
+            } else {
+                Progress::Pending(snapshot.lines.join("; "))
             })
         })
     };
@@ -51,9 +52,10 @@ fn wait_for_change(node: &Node, args: &Args) -> anyhow::Result<Output> {
     let batch_deadline = deadline.within(node, Duration::from_secs(args.interval));
     batch_deadline.wait(node, "further changes", POLL_INTERVAL, || {
         let snapshot = take_snapshot(node, &args.nodes)?;
-        Ok(match snapshot.is_over || batch_deadline.is_expired(node) {
-            true => Progress::Done(snapshot),
-            false => Progress::Pending(snapshot.lines.join("; ")),
+        Ok(if snapshot.is_over || batch_deadline.is_expired(node) {
+            Progress::Done(snapshot)
+        } else {
+            Progress::Pending(snapshot.lines.join("; "))
         })
     })
 }

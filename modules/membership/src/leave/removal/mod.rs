@@ -129,9 +129,10 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         let dir = request.directory();
         // After a crash, the backup from the first attempt still exists, even if the directory has been partly or
         // completely deleted.
-        let path = match run.node.exists(&dir) || run.node.exists(&safety_copy::path(run, BACKUP_DIR)) {
-            true => Some(safety_copy::create(run, BACKUP_DIR, &dir)?),
-            false => None,
+        let path = if run.node.exists(&dir) || run.node.exists(&safety_copy::path(run, BACKUP_DIR)) {
+            Some(safety_copy::create(run, BACKUP_DIR, &dir)?)
+        } else {
+            None
         };
         Ok((path.clone(), path.unwrap_or_else(|| "no files to copy".to_owned())))
     })?;
@@ -202,12 +203,13 @@ fn wait_until_deleted(run: &Run<'_>, name: &str) -> anyhow::Result<()> {
             return Ok(Progress::Pending("corosync does not have the new file yet".to_owned()));
         }
         let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
-        Ok(match quorum.quorate && quorum.expected_votes == conf.expected_votes() {
-            true => Progress::Done(()),
-            false => Progress::Pending(format!(
+        Ok(if quorum.quorate && quorum.expected_votes == conf.expected_votes() {
+            Progress::Done(())
+        } else {
+            Progress::Pending(format!(
                 "corosync has {} of {} expected votes, quorate: {}",
                 quorum.total_votes, quorum.expected_votes, quorum.quorate
-            )),
+            ))
         })
     })
 }

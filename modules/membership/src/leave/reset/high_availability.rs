@@ -15,18 +15,20 @@ const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
 /// back.
 pub(super) fn hand_over(run: &Run<'_>, own_name: &str) -> anyhow::Result<()> {
     // An interrupted reset may have stopped pmxcfs, in which case the handover is already done.
-    match run.node.is_pmxcfs_mounted() && lrm::ManagerStatus::read(run.node)?.is_master(own_name) {
-        true => services::systemctl(run.node, &["stop", UNIT], run.deadline.remaining(run.node)),
-        false => Ok(()),
+    if run.node.is_pmxcfs_mounted() && lrm::ManagerStatus::read(run.node)?.is_master(own_name) {
+        services::systemctl(run.node, &["stop", UNIT], run.deadline.remaining(run.node))
+    } else {
+        Ok(())
     }
 }
 
 /// Starts the HA manager again, even if an earlier, interrupted run stopped it.
 pub(super) fn start(run: &Run<'_>) -> anyhow::Result<()> {
     let units = services::query(run.node, &[UNIT], super::TOOL_TIMEOUT)?;
-    match units.values().any(|unit| unit.is_enabled() && !unit.is_active()) {
-        true => services::systemctl(run.node, &["start", UNIT], run.deadline.remaining(run.node)),
-        false => Ok(()),
+    if units.values().any(|unit| unit.is_enabled() && !unit.is_active()) {
+        services::systemctl(run.node, &["start", UNIT], run.deadline.remaining(run.node))
+    } else {
+        Ok(())
     }
 }
 

@@ -140,9 +140,10 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
     })?;
     let backup_path = run.step("keep a copy of /etc/pve", |run| {
         // After a crash during the separation, /etc/pve is not mounted. The interrupted run has already made the copy.
-        let path = match run.node.exists("/etc/pve/.members") {
-            true => safety_copy::create(run, BACKUP_DIR, "/etc/pve")?,
-            false => safety_copy::path(run, BACKUP_DIR),
+        let path = if run.node.exists("/etc/pve/.members") {
+            safety_copy::create(run, BACKUP_DIR, "/etc/pve")?
+        } else {
+            safety_copy::path(run, BACKUP_DIR)
         };
         Ok((path.clone(), path))
     })?;

@@ -104,9 +104,10 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult
     session.warnings.extend(warnings);
     let changed = has_work || session.attached.is_some();
     let msg = summary(&names, &removed, cluster, changed, check_mode);
-    let after = match check_mode {
-        false => observe::shared_conf(node)?.map(|conf| conf.render()).unwrap_or_default(),
-        true => conf_without(&before, &removed),
+    let after = if !check_mode {
+        observe::shared_conf(node)?.map(|conf| conf.render()).unwrap_or_default()
+    } else {
+        conf_without(&before, &removed)
     };
     let version = CorosyncConf::parse(&after).ok().and_then(|conf| conf.config_version());
     let mut outcome = session.outcome(changed, msg);
@@ -186,9 +187,10 @@ fn inspect_and_wait(
     let wait_result =
         deadline.wait(node, "the cluster to notice that the nodes are offline", POLL_INTERVAL, || {
             inspection = inspect()?;
-            Ok(match inspection.awaited_nodes.is_empty() {
-                true => Progress::Done(()),
-                false => Progress::Pending(inspection.awaited_nodes.join(", ")),
+            Ok(if inspection.awaited_nodes.is_empty() {
+                Progress::Done(())
+            } else {
+                Progress::Pending(inspection.awaited_nodes.join(", "))
             })
         });
     match wait_result {
@@ -248,9 +250,10 @@ fn inspect_all(
         let mut findings = removal::refusals(&facts, &request);
         // The caller replaces the jobs once HA has recovered the node's guests, so they must not end the wait for that.
         findings.retain(|finding| finding.id != "replication" || !args.foreseen.contains(&finding.id));
-        match removal::are_transient(&facts, &findings, waited) {
-            true => inspection.awaited_nodes.push(requested.name.clone()),
-            false => has_permanent_finding |= !findings.is_empty(),
+        if removal::are_transient(&facts, &findings, waited) {
+            inspection.awaited_nodes.push(requested.name.clone())
+        } else {
+            has_permanent_finding |= !findings.is_empty()
         }
         inspection.findings.extend(findings);
         inspection.diffs.extend(leftover_diffs(&facts.leftovers));
@@ -297,12 +300,13 @@ fn concerns_requested_node(journal: &Journal, args: &Args) -> bool {
 
 fn check_was_never_member(facts: &Facts, name: &str) -> Option<Finding> {
     facts.conf_entry.as_ref()?;
-    let text = match facts.membership.online.contains(name) {
-        true => format!("node {name:?} is online, so it is a member"),
-        false => format!(
+    let text = if facts.membership.online.contains(name) {
+        format!("node {name:?} is online, so it is a member")
+    } else {
+        format!(
             "node {name:?} has been a member (/etc/pve/nodes/{name}/pve-ssl.pem exists): run sddc.pve.remove -e \
-             pve_remove={name} to remove it, or sddc.pve.rejoin -e pve_rejoin={name} to let it leave and join again"
-        ),
+         pve_remove={name} to remove it, or sddc.pve.rejoin -e pve_rejoin={name} to let it leave and join again"
+        )
     };
     Some(Finding::error("was-member", text))
 }

@@ -87,9 +87,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         member: diagnosis.member.clone(),
         applied,
     };
-    let result = match failed.is_empty() {
-        true => Ok(Outcome::new(!output.applied.is_empty(), msg).returning(output)),
-        false => Err(Failure::new(msg).returning(output)),
+    let result = if failed.is_empty() {
+        Ok(Outcome::new(!output.applied.is_empty(), msg).returning(output))
+    } else {
+        Err(Failure::new(msg).returning(output))
     };
     steps.finish(node, result)
 }

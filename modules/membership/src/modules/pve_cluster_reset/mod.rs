@@ -42,12 +42,11 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
     session.facts.guests.retain(|guest| !(check_mode && args.moving_guests.contains(&guest.vmid)));
     let context = format!("node {name:?} cannot be reset");
     let others_stay = args.scope == spec::Scope::Leaving;
-    let dependents = match session.facts.pmxcfs.mounted {
-        true => {
-            dependents::find(node, &session.facts, others_stay).map_err(|error| session.failure(error))?
-        }
+    let dependents = if session.facts.pmxcfs.mounted {
+        dependents::find(node, &session.facts, others_stay).map_err(|error| session.failure(error))?
+    } else {
         // The plan refuses a node without pmxcfs, and reports the remedy.
-        false => dependents::Dependents::default(),
+        dependents::Dependents::default()
     };
     let plan = plan::plan(&session.facts, &dependents, &args)
         .map_err(|problems| session.refusal(&context, &problems))?;

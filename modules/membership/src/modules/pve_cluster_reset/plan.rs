@@ -86,11 +86,10 @@ fn has_only_unfinished_operation(facts: &NodeFacts) -> bool {
 
 /// Refuses the reset if the facts are incomplete, because the checks below could then miss guests or active HA.
 fn check_facts_complete(facts: &NodeFacts) -> Option<String> {
-    match facts.pmxcfs.mounted {
-        true => facts.ensure_known(&["guests", "ha"]).err().map(|error| error.to_string()),
-        false => {
-            Some(format!("/etc/pve is not mounted, and a reset needs it: {}", pmxcfs_down::remedy(facts)))
-        }
+    if facts.pmxcfs.mounted {
+        facts.ensure_known(&["guests", "ha"]).err().map(|error| error.to_string())
+    } else {
+        Some(format!("/etc/pve is not mounted, and a reset needs it: {}", pmxcfs_down::remedy(facts)))
     }
 }
 
@@ -149,9 +148,10 @@ fn check_not_renamed(facts: &NodeFacts, dependents: &Dependents, args: &Args) ->
     let blocking_guests: Vec<String> =
         guests.iter().filter(|vmid| !args.guests.contains(vmid)).map(u32::to_string).collect();
     (args.scope == Scope::Leaving || !blocking_guests.is_empty()).then(|| {
-        let details = match blocking_guests.is_empty() {
-            true => String::new(),
-            false => format!(", and its guests ({}) are stored under that name", blocking_guests.join(", ")),
+        let details = if blocking_guests.is_empty() {
+            String::new()
+        } else {
+            format!(", and its guests ({}) are stored under that name", blocking_guests.join(", "))
         };
         format!(
             "it was renamed: the cluster lists it as {name:?}{details}. Restore that name (run \"hostnamectl \

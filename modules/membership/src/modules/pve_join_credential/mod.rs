@@ -50,10 +50,8 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
     let mut is_any_revoked = false;
     let outcome = steps
         .attempt(node, "check that this node is a quorate member", || ensure_quorate_member(node, &args));
-    let outcome = outcome.and_then(|()| match check_mode {
-        true => Ok(()),
-        false => audit_policy(&args).ensure_writable(node),
-    });
+    let outcome =
+        outcome.and_then(|()| if check_mode { Ok(()) } else { audit_policy(&args).ensure_writable(node) });
     let outcome = outcome.inspect(|()| {
         let is_token_or_key = matches!(args.r#type, Kind::Token | Kind::SshKey);
         is_any_revoked = is_token_or_key && !check_mode && revoke_leftovers(node, &args, &mut steps);
@@ -373,9 +371,10 @@ fn remove_tokens(
     let existing: Vec<String> =
         ids.iter().filter(|id| tokens.iter().any(|token| token.id == **id)).cloned().collect();
     if check_mode || existing.is_empty() {
-        let msg = match existing.is_empty() {
-            true => format!("there is no token to be {verb}"),
-            false => format!("{} token(s) would be {verb}", existing.len()),
+        let msg = if existing.is_empty() {
+            format!("there is no token to be {verb}")
+        } else {
+            format!("{} token(s) would be {verb}", existing.len())
         };
         return Ok(Outcome::new(!existing.is_empty(), msg).returning(only_revoked(existing)));
     }

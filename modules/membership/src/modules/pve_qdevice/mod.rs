@@ -197,13 +197,14 @@ impl Run<'_> {
         })?;
         let outcome = build_outcome("", &actions).diff(diff);
         let offline = qdevice::offline_nodes(&facts);
-        Ok(match offline.is_empty() {
-            true => outcome,
-            false => outcome.warn(format!(
+        Ok(if offline.is_empty() {
+            outcome
+        } else {
+            outcome.warn(format!(
                 "offline members ({}) have an outdated corosync.conf and will not rejoin automatically: run \
-                 sddc.pve.recover to update them",
+             sddc.pve.recover to update them",
                 offline.join(", ")
-            )),
+            ))
         })
     }
 

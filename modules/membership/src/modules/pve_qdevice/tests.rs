@@ -462,9 +462,10 @@ fn pause_is_recorded_until_the_device_is_restored_or_removed() {
         assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], true);
         assert_eq!(call(&fake, json!({"state": "paused"}))["changed"], false);
         assert_eq!((paused().as_deref(), fake.machine().read(CONF).contains("device")), (Some(HOST), false));
-        match is_restored {
-            true => _ = set_up(&fake, &host),
-            false => assert_eq!(call(&fake, json!({"state": "absent"}))["changed"], true),
+        if is_restored {
+            set_up(&fake, &host);
+        } else {
+            assert_eq!(call(&fake, json!({"state": "absent"}))["changed"], true)
         }
         assert_eq!(
             (paused(), fake.machine().read(CONF).contains("tie_breaker: highest")),

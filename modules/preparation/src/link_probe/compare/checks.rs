@@ -118,9 +118,10 @@ fn describe_blocked(mesh: &Mesh, row: &Row, path: &Path) -> (String, String) {
             (String::new(), format!(" cannot send to {target}: the local firewall drops the packets"))
         }
         Some(SilenceReason::HostUnreachable) => {
-            let explanation = match took_part {
-                true => "the node is up, so its cable, VLAN or address is wrong",
-                false => "the node did not take part in the probe, so it is down or disconnected",
+            let explanation = if took_part {
+                "the node is up, so its cable, VLAN or address is wrong"
+            } else {
+                "the node did not take part in the probe, so it is down or disconnected"
             };
             ("no host responds to ".to_owned(), format!(" at {address}, the address of {to}: {explanation}"))
         }

@@ -266,9 +266,10 @@ impl Prober {
         if self.burst_end.is_none() || largest_passing == 0 {
             return None;
         }
-        match largest_passing + 1 < smallest_failing {
-            true => Some(largest_passing + (smallest_failing - largest_passing) / 2),
-            false => Some(smallest_failing).filter(|_| !is_confirmed),
+        if largest_passing + 1 < smallest_failing {
+            Some(largest_passing + (smallest_failing - largest_passing) / 2)
+        } else {
+            Some(smallest_failing).filter(|_| !is_confirmed)
         }
     }
 }

@@ -120,9 +120,10 @@ fn stop_responder(
         (true, false) => "the responder was stopped",
         (true, true) => "the responder would be stopped",
     };
-    let listener = match changed && !check_mode {
-        true => steps.attempt(node, "stop the responder", || unit::stop(node, deadline))?,
-        false => None,
+    let listener = if changed && !check_mode {
+        steps.attempt(node, "stop the responder", || unit::stop(node, deadline))?
+    } else {
+        None
     };
     Ok(Outcome::new(changed, msg).returning(output(listener)))
 }

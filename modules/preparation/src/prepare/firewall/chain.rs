@@ -67,10 +67,8 @@ pub(super) fn unit(rules: &[Rule], controllers: &BTreeSet<SocketAddr>) -> String
     ["rules() { cat <<END", "*filter", ":SDDC-PVE - [0:0]"].into_iter().for_each(&mut add_input_line);
     for rule in rules {
         let family = if rule.is_ipv6 { 6 } else { 4 };
-        let sources = match rule.sources.is_empty() {
-            true => String::new(),
-            false => format!("-s {} ", rule.sources.join(",")),
-        };
+        let sources =
+            if rule.sources.is_empty() { String::new() } else { format!("-s {} ", rule.sources.join(",")) };
         add_input_line(&format!("-{family} -A SDDC-PVE {sources}{} -j ACCEPT", rule.match_args()));
     }
     ["END", "}"].into_iter().chain(LOAD_SCRIPT.lines()).for_each(&mut add_input_line);

@@ -239,15 +239,16 @@ impl FirewallPlan {
         for program in programs(&self.rules) {
             deadline.wait(node, description, Duration::from_millis(500), || {
                 Ok(
-                    match cluster_fw::is_loaded(
+                    if cluster_fw::is_loaded(
                         &ActiveRules::read(node, program, timeout)?,
                         &cluster_fw_text,
                         &self.rules,
                     ) {
-                        true => Progress::Done(()),
-                        false => Progress::Pending(format!(
+                        Progress::Done(())
+                    } else {
+                        Progress::Pending(format!(
                             "the rules are missing from the output of {program} -S PVEFW-HOST-IN"
-                        )),
+                        ))
                     },
                 )
             })?;

@@ -185,9 +185,10 @@ fn port_lists(ports: &[String]) -> anyhow::Result<Vec<String>> {
     let (mut chunks, mut count) = (Vec::<String>::new(), 0);
     for port in ports {
         let range = parse_range(port)?;
-        let (port, slots) = match range.start() == range.end() {
-            true => (range.start().to_string(), 1),
-            false => (format!("{}:{}", range.start(), range.end()), 2),
+        let (port, slots) = if range.start() == range.end() {
+            (range.start().to_string(), 1)
+        } else {
+            (format!("{}:{}", range.start(), range.end()), 2)
         };
         count += slots;
         match chunks.last_mut() {
@@ -219,9 +220,10 @@ impl Rule {
     /// Returns the protocol and port match of the rule, as listed by `iptables -S`.
     pub fn match_args(&self) -> String {
         let Self { protocol, ports, .. } = self;
-        match ports.contains(',') {
-            true => format!("-p {protocol} -m multiport --dports {ports}"),
-            false => format!("-p {protocol} -m {protocol} --dport {ports}"),
+        if ports.contains(',') {
+            format!("-p {protocol} -m multiport --dports {ports}")
+        } else {
+            format!("-p {protocol} -m {protocol} --dport {ports}")
         }
     }
 
@@ -229,9 +231,12 @@ impl Rule {
     pub fn listing(&self, chain: &str, verdict: &str) -> Vec<String> {
         let host_prefix = if self.is_ipv6 { 128 } else { 32 };
         let line = |source: &str| format!("-A {chain} {source}{} -j {verdict}", self.match_args());
-        let build = |source: &String| match source.contains('/') {
-            true => line(&format!("-s {source} ")),
-            false => line(&format!("-s {source}/{host_prefix} ")),
+        let build = |source: &String| {
+            if source.contains('/') {
+                line(&format!("-s {source} "))
+            } else {
+                line(&format!("-s {source}/{host_prefix} "))
+            }
         };
         if self.sources.is_empty() { vec![line("")] } else { self.sources.iter().map(build).collect() }
     }

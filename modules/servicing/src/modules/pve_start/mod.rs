@@ -87,9 +87,10 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let mut result = session.perform(request)?;
     let started: Vec<u32> = serde_json::from_value(result["started"].take()).unwrap_or_default();
     let waiting = result["waiting"].as_str().map(|text| format!("; {text}")).unwrap_or_default();
-    let msg = match started.is_empty() {
-        true => format!("{own_name} has no guests left to start{waiting}"),
-        false => format!("{own_name} has started {}{waiting}", format_ids(started.iter().copied())),
+    let msg = if started.is_empty() {
+        format!("{own_name} has no guests left to start{waiting}")
+    } else {
+        format!("{own_name} has started {}{waiting}", format_ids(started.iter().copied()))
     };
     Ok(session.outcome(true, msg).returning(Output { started }))
 }

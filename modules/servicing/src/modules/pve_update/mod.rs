@@ -94,12 +94,13 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let complete = |outcome: Outcome<Output>, updates: PendingUpdates| {
         // This is evaluated last, because the update may have installed GRUB.
         let boot_problems = update::boot_problems(node);
-        let outcome = match boot_problems.is_empty() {
-            true => outcome,
-            false => outcome.warn(format!(
-                "{own_name} may not boot ({}): replace each old copy with the new one from /boot/efi/EFI, or remove it",
-                boot_problems.join("; ")
-            )),
+        let outcome = if boot_problems.is_empty() {
+            outcome
+        } else {
+            outcome.warn(format!(
+            "{own_name} may not boot ({}): replace each old copy with the new one from /boot/efi/EFI, or remove it",
+            boot_problems.join("; ")
+        ))
         };
         let is_in_maintenance = is_interrupted || stays_in_maintenance;
         outcome.returning(Output {
@@ -160,9 +161,10 @@ mod tests {
             let is_package_tool =
                 cmd.program == "env" && (line.contains(" apt-get ") || line.contains(" dpkg "));
             let is_updated = machine.path("/updated").exists();
-            let stdout = match line.contains("--simulate") && !is_updated {
-                true => "Inst pve-manager [9.1.9] (9.1.10 P [all])\n".to_owned(),
-                false => String::new(),
+            let stdout = if line.contains("--simulate") && !is_updated {
+                "Inst pve-manager [9.1.9] (9.1.10 P [all])\n".to_owned()
+            } else {
+                String::new()
             };
             if line.contains("--yes") && line.ends_with("dist-upgrade") {
                 machine.write("/updated", "");

@@ -346,9 +346,10 @@ fn with_systemd_boot(is_efi_mounted: bool) -> Fake {
         if cmd.line().ends_with("dpkg --remove -- systemd-boot") {
             machine.write("/removed", "");
         }
-        let stdout = match machine.path("/removed").exists() {
-            true => "FAIL: 1 custom role(s) use the 'VM.Monitor' privilege\nWARNINGS: 0\nFAILURES: 1\n",
-            false => "FAIL: systemd-boot meta-package installed.\nWARNINGS: 0\nFAILURES: 1\n",
+        let stdout = if machine.path("/removed").exists() {
+            "FAIL: 1 custom role(s) use the 'VM.Monitor' privilege\nWARNINGS: 0\nFAILURES: 1\n"
+        } else {
+            "FAIL: systemd-boot meta-package installed.\nWARNINGS: 0\nFAILURES: 1\n"
         };
         (cmd.line() == "pve8to9")
             .then(|| Ok(Output { code: Some(0), stdout: stdout.into(), ..Output::default() }))

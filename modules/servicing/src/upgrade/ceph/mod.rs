@@ -398,9 +398,10 @@ fn restart(run: &mut Run<'_>, request: &Request, ids: &[String]) -> anyhow::Resu
                 {
                     reasons.push("Ceph has only just recovered".to_owned());
                 }
-                Ok(match reasons.is_empty() {
-                    true => Progress::Done(((), String::new())),
-                    false => Progress::Pending(reasons.join("; ")),
+                Ok(if reasons.is_empty() {
+                    Progress::Done(((), String::new()))
+                } else {
+                    Progress::Pending(reasons.join("; "))
                 })
             },
         )

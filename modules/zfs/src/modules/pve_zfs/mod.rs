@@ -53,9 +53,10 @@ fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Modu
         timeout,
     };
     let storage = storage::Request { own_name: &own_name, pool: name, id: args.storage.as_deref() };
-    let all_disks = match is_import {
-        true => Vec::new(),
-        false => steps.attempt(node, "list the disks", || disks::list(node, &own_name, timeout))?,
+    let all_disks = if is_import {
+        Vec::new()
+    } else {
+        steps.attempt(node, "list the disks", || disks::list(node, &own_name, timeout))?
     };
     let candidates = if is_import { Vec::new() } else { disks::candidates(&own_name, &all_disks) };
     let mut notes = Vec::new();
@@ -74,9 +75,10 @@ fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Modu
                 );
             }
             let output = Output { candidates, refusals, ..Output::default() };
-            return match must_fail {
-                true => Err(Failure::new(msg).returning(output)),
-                false => Ok(Outcome::unchanged(msg).returning(output)),
+            return if must_fail {
+                Err(Failure::new(msg).returning(output))
+            } else {
+                Ok(Outcome::unchanged(msg).returning(output))
             };
         }
     };

@@ -132,9 +132,12 @@ fn resolve_name(host: &Host, cluster: Option<&ClusterConfig>) -> String {
         };
     }
     let connection_address = host.connection_address.as_deref().unwrap_or(&host.host);
-    let is_match = |conf_node: &&ClusterNode| match is_anonymous {
-        true => conf_node.links.values().any(|address| addresses_equal(address, connection_address)),
-        false => conf_node.name.eq_ignore_ascii_case(short_name),
+    let is_match = |conf_node: &&ClusterNode| {
+        if is_anonymous {
+            conf_node.links.values().any(|address| addresses_equal(address, connection_address))
+        } else {
+            conf_node.name.eq_ignore_ascii_case(short_name)
+        }
     };
     let conf_node = cluster.and_then(|cluster| cluster.nodes.iter().find(is_match));
     conf_node.map_or_else(|| short_name.to_owned(), |conf_node| conf_node.name.clone())

@@ -211,17 +211,18 @@ fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
     let all_guests: BTreeSet<&u32> = guests.iter().chain(&request.guests).collect();
     let all_guests = Vec::from_iter(all_guests.into_iter().map(u32::to_string)).join(",");
     let migrate = if request.retires { "set pve_leave_migrate=true to migrate" } else { "migrate" };
-    let text = match may_be_running(facts, request) {
-        true => format!(
+    let text = if may_be_running(facts, request) {
+        format!(
             "node \"{name}\" has guests ({blocking_guests}): {migrate} them if it is a working member\n  or run \
-             sddc.pve.remove -e pve_remove={name} -e pve_leave_guests={all_guests} (module option \"guests\"): a \
-             reachable node keeps its own copy of its guests, which continue to run outside the cluster"
-        ),
-        false => format!(
+         sddc.pve.remove -e pve_remove={name} -e pve_leave_guests={all_guests} (module option \"guests\"): a \
+         reachable node keeps its own copy of its guests, which continue to run outside the cluster"
+        )
+    } else {
+        format!(
             "node \"{name}\" has guests ({blocking_guests}): bring it online and migrate them\n  only if it is powered \
-             off, move their configuration from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is \
-             kept): set pve_leave_guests={all_guests} (module option \"guests\")"
-        ),
+         off, move their configuration from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is \
+         kept): set pve_leave_guests={all_guests} (module option \"guests\")"
+        )
     };
     refusal("guests", text)
 }
@@ -465,14 +466,15 @@ fn check_login_key(facts: &Facts, request: &Request) -> Option<Finding> {
 
 fn check_qdevice(facts: &Facts, request: &Request) -> Option<Finding> {
     (facts.conf_entry.is_some() && facts.membership.has_qdevice).then_some(())?;
-    let text = match has_majority_without(facts, &request.name) {
-        true => "a quorum device is configured: use sddc.pve.remove, which removes it temporarily, or remove it first \
-                 (sddc.pve.qdevice -e pve_qdevice_state=absent)"
-            .to_owned(),
-        false => format!(
+    let text = if has_majority_without(facts, &request.name) {
+        "a quorum device is configured: use sddc.pve.remove, which removes it temporarily, or remove it first \
+         (sddc.pve.qdevice -e pve_qdevice_state=absent)"
+    .to_owned()
+    } else {
+        format!(
             "the quorum device must be removed first, but the other members need its vote: {}",
             majority_remedy(facts, request)
-        ),
+        )
     };
     refusal("qdevice", text)
 }

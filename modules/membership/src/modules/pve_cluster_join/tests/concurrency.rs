@@ -112,9 +112,10 @@ fn join_tolerates_one_failed_request_to_a_busy_member() {
             let Purpose::Request { .. } = &exchange.purpose else { return None };
             requests += 1;
             let (address, certificate) = (exchange.address, FINGERPRINT.parse().unwrap());
-            (requests == failing_request + 1).then(|| match is_dropped {
-                true => Err(HttpsError::Tls { address, reason: "timed out".to_owned() }),
-                false => {
+            (requests == failing_request + 1).then(|| {
+                if is_dropped {
+                    Err(HttpsError::Tls { address, reason: "timed out".to_owned() })
+                } else {
                     let status = Some((500, "ipcc_send_rec[1] failed: Connection refused".to_owned()));
                     Ok(Reply { certificate, status, date: None, body: String::new() })
                 }

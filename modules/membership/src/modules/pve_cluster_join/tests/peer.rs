@@ -48,14 +48,15 @@ impl Cluster {
             ("POST", "/access/ticket") => {
                 let valid_passwords =
                     ["Very-Secret-9%21", "PVE%3Aroot%40pam%3A6A61F1E0%3A%3ATICKET-SECRET%3D%3D"];
-                match valid_passwords
+                if valid_passwords
                     .iter()
                     .any(|password| form == format!("username=root%40pam&password={password}"))
                 {
-                    true => Ok(
+                    Ok(
                         json!({"ticket": "PVE:root@pam:3E8::TICKET-SECRET", "CSRFPreventionToken": "6A61F1E0:csrf"}),
-                    ),
-                    false => Err((401, "authentication failure".to_owned())),
+                    )
+                } else {
+                    Err((401, "authentication failure".to_owned()))
                 }
             }
             ("GET", "/cluster/status") => Ok(self.status.clone()),
