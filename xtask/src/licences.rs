@@ -47,7 +47,7 @@ pub fn text(project: &Project) -> Result<String> {
     let cargo = |args: &[&str]| Cmd::cargo().args(args).arg("--locked").dir(project.root()).read();
     let packages = build::PROGRAMS.map(|program| format!("--package={}", build::package(program)));
     let tree = ["tree", "--edges=normal,no-proc-macro", "--prefix=none"];
-    let linked = cargo(&Vec::from_iter(tree.into_iter().chain(packages.iter().map(String::as_str))))?;
+    let linked = cargo(&tree.into_iter().chain(packages.iter().map(String::as_str)).collect::<Vec<_>>())?;
     let linked: BTreeSet<Vec<&str>> = linked.lines().map(|line| line.split(' ').take(2).collect()).collect();
     let metadata = cargo(&["metadata", "--format-version=1", "--filter-platform", &host])?;
     let mut crates = serde_json::from_str::<Metadata>(&metadata)

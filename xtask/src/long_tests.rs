@@ -178,7 +178,7 @@ earlier                         50  2.0.0  2030-01-01
     fn tests_are_ordered_by_missing_pass_then_version_then_date() {
         let mut tests = parse(SAMPLE).unwrap();
         tests.sort_by_key(|test| test.freshness("2.0.0"));
-        let order = Vec::from_iter(tests.iter().map(|test| (test.name.as_str(), test.is_current("2.0.0"))));
+        let order: Vec<_> = tests.iter().map(|test| (test.name.as_str(), test.is_current("2.0.0"))).collect();
         assert_eq!(
             order,
             [("broken", false), ("new", false), ("older", false), ("earlier", true), ("current", true)]

@@ -86,7 +86,7 @@ pub fn find(host: &Host, is_container: bool, id: &str) -> Result<Guest, ApiError
 
 /// Returns the guests of all nodes as pairs of node name and guest.
 pub fn cluster_guests(host: &Host) -> Vec<(String, Guest)> {
-    let nodes = std::collections::BTreeSet::from_iter(locations_by_sid(host).into_values());
+    let nodes: std::collections::BTreeSet<_> = locations_by_sid(host).into_values().collect();
     let guests_on = |node: String| {
         [false, true]
             .map(|is_container| on_node(host, &node, is_container))

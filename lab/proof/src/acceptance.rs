@@ -502,8 +502,8 @@ mod tests {
             .map(|scenario| scenario.name)
             .filter(|name| long_tests.iter().all(|test| test.name != *name));
         assert_eq!(
-            Vec::from_iter(missing),
-            Vec::from_iter(playbooks::SCENARIOS.iter().map(|scenario| scenario.name))
+            missing.collect::<Vec<_>>(),
+            playbooks::SCENARIOS.iter().map(|scenario| scenario.name).collect::<Vec<_>>()
         );
     }
 }

@@ -20,7 +20,7 @@ pub fn result(result: &mut Value) {
     let is_failed = result["failed"] == true;
     for field in ["msg", "shown"] {
         if let Some(Value::String(text)) = result.get_mut(field) {
-            let lines = Vec::from_iter(text.split('\n').map(shorten_line));
+            let lines: Vec<_> = text.split('\n').map(shorten_line).collect();
             *text = if is_failed && field == "msg" { shorten_list(lines, "lines") } else { lines }.join("\n");
         }
     }
@@ -43,9 +43,9 @@ fn shorten_list(mut entries: Vec<String>, noun: &str) -> Vec<String> {
 fn shorten_line(text: &str) -> String {
     let without_middle = |separator: &str| {
         let positions = text.match_indices(separator).map(|(position, _)| position);
-        let middle = Vec::from_iter(
-            positions.filter(|position| (LINE_BYTES.first..text.len() - LINE_BYTES.last).contains(position)),
-        );
+        let middle: Vec<_> = positions
+            .filter(|position| (LINE_BYTES.first..text.len() - LINE_BYTES.last).contains(position))
+            .collect();
         let (start, end) =
             middle.first().zip(middle.last()).filter(|(start, end)| *end - *start > text.len() / 2)?;
         Some(format!("{}{separator}… {} more …{}", &text[..*start], middle.len() - 1, &text[*end..]))
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn lines_are_omitted_only_from_failure_messages_and_warnings() {
-        let lines = Vec::from_iter((1..=1000).map(|number| number.to_string()));
+        let lines: Vec<_> = (1..=1000).map(|number| number.to_string()).collect();
         let failed = shortened(json!({ "failed": true, "msg": lines.join("\n"), "warnings": lines }));
         assert!(failed["msg"].as_str().unwrap().contains("\n50\n… 940 more lines …\n991\n"), "{failed}");
         assert_eq!(failed["warnings"][50], "… 940 more warnings …");

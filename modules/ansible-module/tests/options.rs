@@ -150,7 +150,7 @@ fn documentation_omits_what_is_internal() {
         &Spec { options: Evolved::OPTIONS, ..Spec::new("m", "", &[]) },
         "",
     );
-    let keys = |value: &Value| Vec::from_iter(value.as_object().unwrap().keys().cloned());
+    let keys = |value: &Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
     assert_eq!(keys(&page["options"]), ["node_count", "state"]);
     assert_eq!(page["options"]["node_count"]["aliases"], json!(["count"]));
     assert_eq!(page["options"]["state"]["choices"], json!(["present"]));

@@ -52,7 +52,7 @@ fn documentation_has_the_keys_of_the_json() {
     let documented = Field::by_name(Output::FIELDS).into_iter();
     let documented = documented.map(|(name, field)| (name, field.kind.as_str(), field.returned));
     assert_eq!(
-        Vec::from_iter(documented),
+        documented.collect::<Vec<_>>(),
         [
             ("nullable", "int", None),
             ("conditional", "int", Some("on request")),

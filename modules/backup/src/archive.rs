@@ -244,7 +244,7 @@ impl Archive {
         let mut guests = BTreeMap::new();
         for (path, content) in &self.entries {
             if let ["etc", "pve", "nodes", node, directory @ ("qemu-server" | "lxc"), file] =
-                Vec::from_iter(path.split('/'))[..]
+                path.split('/').collect::<Vec<_>>()[..]
                 && let Some((Ok(vmid), config)) =
                     file.strip_suffix(".conf").map(str::parse).zip(content.as_deref())
             {
@@ -257,7 +257,7 @@ impl Archive {
     /// Returns a summary of the archive, as a noun phrase for use in messages.
     pub fn describe(&self) -> anyhow::Result<String> {
         let Manifest { cluster, created, .. } = &self.manifest;
-        let members = Vec::from_iter(self.conf()?.nodes().into_iter().map(|node| node.name)).join(", ");
+        let members = self.conf()?.nodes().into_iter().map(|node| node.name).collect::<Vec<_>>().join(", ");
         Ok(format!(
             "cluster {cluster:?} as of {created}, with {members} and the configuration of {} guests, but no guest disks",
             self.guests().len()
@@ -280,7 +280,7 @@ fn decrypt(file: &[u8], password: &SecretString) -> anyhow::Result<Vec<u8>> {
     let mut text = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file).trim_ascii_start().to_vec();
     if text.starts_with(b"-----BEGIN AGE ENCRYPTED FILE-----") {
         let lines = text.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
-        text = Vec::from_iter(lines.filter(|line| !line.is_empty())).join(&b'\n');
+        text = lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join(&b'\n');
     } else {
         let is_age = text.starts_with(b"age-encryption.org/");
         ensure!(
@@ -311,8 +311,8 @@ pub(crate) fn unpack(tar: &[u8]) -> anyhow::Result<Entries> {
     for entry in tar::Archive::new(tar).entries()? {
         let mut entry = entry?;
         let path = String::from_utf8(entry.path_bytes().into_owned())?;
-        let components =
-            Vec::from_iter(path.split('/').filter(|component| !component.is_empty() && *component != "."));
+        let components: Vec<_> =
+            path.split('/').filter(|component| !component.is_empty() && *component != ".").collect();
         ensure!(
             !path.starts_with('/') && !components.contains(&".."),
             "it contains the unsafe path {path:?}"

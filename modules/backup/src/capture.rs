@@ -75,7 +75,7 @@ pub fn create_archive(
 /// Returns the warning about a member's omitted files. A masked file has no content that could be missed.
 fn omission_warning(name: &str, omitted: &BTreeMap<String, String>) -> Option<String> {
     let reported = omitted.iter().filter(|(_, reason)| *reason != member_files::MASKED);
-    let mut lines = Vec::from_iter(reported.map(|(path, reason)| format!("{path:?} ({reason})")));
+    let mut lines: Vec<_> = reported.map(|(path, reason)| format!("{path:?} ({reason})")).collect();
     if lines.len() > MAX_LISTED {
         let count = lines.drain(MAX_LISTED..).count();
         lines.push(format!("and {count} more that its manifest.json lists"));

@@ -13,9 +13,10 @@ pub fn difference(kind: Kind, archived: &[u8], current: &[u8]) -> Option<&'stati
     }
 
     let macs = |addresses: Vec<String>| {
-        Vec::from_iter(
-            addresses.into_iter().filter(|address| address.len() == 17 && address.matches(':').count() == 5),
-        )
+        addresses
+            .into_iter()
+            .filter(|address| address.len() == 17 && address.matches(':').count() == 5)
+            .collect::<Vec<_>>()
     };
     // Overwriting a configuration file that has been emptied loses nothing.
     let is_empty = current.name.is_none() && current.used_storages().is_empty();

@@ -75,7 +75,7 @@ pub fn read_with(run: impl Fn(&str) -> anyhow::Result<(Vec<u8>, String)>) -> any
     // Following a link hangs if its target is on a file server that is down.
     let (tar, _) = run(&pack_command("-L")).or_else(|_| run(&pack_command("-P")))?;
     let mut member = MemberFiles { files: unpack(&tar)?, omitted: BTreeMap::new() };
-    let fields = Vec::from_iter(listing.split(|byte| *byte == 0).map(escape));
+    let fields: Vec<_> = listing.split(|byte| *byte == 0).map(escape).collect();
     for [kind, size, path, target] in fields.as_chunks().0 {
         let is_large = size.parse::<usize>().is_ok_and(|size| size > MAX_FILE_KIB << 10);
         let reason = match kind.as_str() {
@@ -98,7 +98,7 @@ pub fn read_with(run: impl Fn(&str) -> anyhow::Result<(Vec<u8>, String)>) -> any
 
 impl MemberFiles {
     fn omit_largest_files(&mut self) {
-        let mut sizes = Vec::from_iter(self.files.iter().map(|(path, bytes)| (bytes.len(), path.clone())));
+        let mut sizes: Vec<_> = self.files.iter().map(|(path, bytes)| (bytes.len(), path.clone())).collect();
         sizes.sort_by_key(|(size, _)| Reverse(*size));
         let mut total: usize = sizes.iter().map(|(size, _)| size).sum();
         for (size, path) in sizes {

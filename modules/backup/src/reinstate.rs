@@ -86,7 +86,7 @@ pub fn plan(
     if problems.is_empty() && !joins.is_empty() {
         problems.extend(quorum_problem(
             &membership_state,
-            &Vec::from_iter(joins.iter().map(|join| join.name.clone())),
+            &joins.iter().map(|join| join.name.clone()).collect::<Vec<_>>(),
             request.forks,
         ));
     }
@@ -131,9 +131,10 @@ pub fn join_problems(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32
 /// Returns a warning if a freshly installed node has an older pve-manager than the cluster had.
 pub fn outdated_warning(facts: &NodeFacts, cluster_version: &str) -> Option<String> {
     let numbers = |version: &str| {
-        Vec::from_iter(
-            version.split(['.', '-', '~', '+']).map_while(|component| component.parse::<u32>().ok()),
-        )
+        version
+            .split(['.', '-', '~', '+'])
+            .map_while(|component| component.parse::<u32>().ok())
+            .collect::<Vec<_>>()
     };
     let node_version = &facts.version.as_ref()?.manager;
     (numbers(node_version) < numbers(cluster_version)).then(|| {

@@ -162,7 +162,7 @@ fn external_hosts(node: &Node, nodes: &[String]) -> anyhow::Result<Vec<String>> 
 /// Returns the IDs of the storages backed by this Ceph cluster.
 fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
     let (storages, mut monitors) = (observe::storage_list(node)?, ceph::monitors(node)?);
-    let addresses = Vec::from_iter(monitors.iter().filter_map(|entry| monitor_address(entry)));
+    let addresses: Vec<_> = monitors.iter().filter_map(|entry| monitor_address(entry)).collect();
     // A storage may name the monitors instead of giving their addresses (PVE/Storage/RBDPlugin.pm, `monhost`).
     let hosts = storages.iter().flat_map(|storage| storage.list("monhost")).filter_map(monitor_address);
     for name in hosts.filter(|host| host.parse::<std::net::IpAddr>().is_err()) {
@@ -178,7 +178,7 @@ fn storages(node: &Node) -> anyhow::Result<Vec<String>> {
 fn mount_points(node: &Node, fsid: &str) -> anyhow::Result<Vec<String>> {
     let (storages, fstab) = (observe::storage_list(node)?, node.read("/etc/fstab")?.unwrap_or_default());
     let external_lines = fstab.lines().filter(|line| line.contains("fuse.ceph") && line.contains("conf="));
-    let mut external = Vec::from_iter(storages.iter().filter_map(|storage| storage.mount_point()));
+    let mut external: Vec<_> = storages.iter().filter_map(|storage| storage.mount_point()).collect();
     external.extend(external_lines.filter_map(|line| line.split_whitespace().nth(1)).map(str::to_owned));
     let mut mounted = mounts::ceph_mounts(node, fsid, &ceph::monitors(node)?)?;
     mounted.retain(|path| !external.contains(path));

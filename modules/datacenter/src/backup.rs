@@ -53,7 +53,7 @@ pub fn normalise_retention(input: &str) -> anyhow::Result<String> {
         counts.get("all").map_or(!counts.is_empty(), |keep_all| *keep_all == 1 && counts.len() == 1),
         error_message()
     );
-    Ok(Vec::from_iter(counts.iter().map(|(period, count)| format!("keep-{period}={count}"))).join(","))
+    Ok(counts.iter().map(|(period, count)| format!("keep-{period}={count}")).collect::<Vec<_>>().join(","))
 }
 
 /// A backup on a storage.
@@ -156,7 +156,7 @@ impl Config {
             Selection::Pool(pool) => Some(format!("the guests in pool {pool}")),
             Selection::Guests(ids) if ids.is_empty() => Some("an empty selection".to_owned()),
             Selection::Guests(ids) => {
-                Some(format!("the guests {}", Vec::from_iter(ids.iter().map(u32::to_string)).join(",")))
+                Some(format!("the guests {}", ids.iter().map(u32::to_string).collect::<Vec<_>>().join(",")))
             }
             Selection::AllExcept(_) => None,
         }

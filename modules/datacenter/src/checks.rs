@@ -169,7 +169,7 @@ fn backup_storage(&Subject { node, own_name, desired, .. }: &Subject<'_>) -> any
     let Some(job) = desired.backup.value() else { return Finding::skipped(NOT_REQUESTED) };
     let (storage_config, id) = (storage_list(node)?, job.storage.as_str());
     let usable = storage_config.used_by(own_name).map(|storage| storage.id.clone());
-    let usable = Vec::from_iter(usable.filter(|id| storage_config.accepts_content(id, "backup")));
+    let usable: Vec<_> = usable.filter(|id| storage_config.accepts_content(id, "backup")).collect();
     let message = match id {
         _ if usable.iter().any(|usable_id| usable_id == id) => return Finding::passed(""),
         _ if storage_config.get(id).is_none() => format!("storage {id:?} does not exist"),

@@ -39,10 +39,10 @@ pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Fin
         }
         Err(error) => return Some(Err(error)),
     };
-    let covered = Vec::from_iter(jobs.iter().flat_map(|(_, guests)| guests).copied());
+    let covered: Vec<_> = jobs.iter().flat_map(|(_, guests)| guests).copied().collect();
     let misplaced =
         other_jobs.iter().filter_map(|(job, guests)| describe_misplaced(facts, job, guests, &covered));
-    let mut problems = Vec::from_iter(misplaced);
+    let mut problems: Vec<_> = misplaced.collect();
     if !problems.is_empty() {
         let hint = "edit the job under Datacenter > Backup, and select all nodes";
         return Some(Finding::failed_if_any(&problems, hint));
@@ -68,7 +68,7 @@ pub fn check_guests(node: &Node, facts: &NodeFacts) -> Option<anyhow::Result<Fin
 fn describe_misplaced(facts: &NodeFacts, job: &BackupJob, guests: &[u32], covered: &[u32]) -> Option<String> {
     let name = job.node.as_deref()?;
     let is_member = facts.cluster.as_ref().is_some_and(|cluster| cluster.node(name).is_some());
-    let missed = Vec::from_iter(guests.iter().filter(|vmid| !covered.contains(vmid)).map(u32::to_string));
+    let missed: Vec<_> = guests.iter().filter(|vmid| !covered.contains(vmid)).map(u32::to_string).collect();
     // A job for all guests or for a pool is often restricted to a member on purpose.
     (!missed.is_empty() && (!is_member || matches!(job.selection, Selection::Guests(_)))).then(|| {
         let note = if is_member { "" } else { ", which is not a member" };

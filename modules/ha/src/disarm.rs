@@ -278,7 +278,7 @@ pub fn offline_remedy(manager: &ManagerStatus) -> String {
 pub fn describe_frozen(manager: &ManagerStatus, offline: &[String]) -> Option<String> {
     let by_node = offline.iter().map(|name| (manager.frozen_on(name).join(", "), name));
     let frozen = by_node.filter(|(resources, _)| !resources.is_empty());
-    let frozen = Vec::from_iter(frozen.map(|(resources, name)| format!("{resources} on {name}")));
+    let frozen: Vec<_> = frozen.map(|(resources, name)| format!("{resources} on {name}")).collect();
     (!frozen.is_empty())
         .then(|| format!("frozen HA resources on offline nodes are not recovered: {}", frozen.join("; ")))
 }
@@ -294,8 +294,8 @@ pub fn frozen_warning(node: &Node) -> anyhow::Result<Option<String>> {
     offline.extend(
         observe::shared_conf(node)?.unwrap_or_default().nodes().into_iter().map(|member| member.name),
     );
-    let offline =
-        Vec::from_iter(BTreeSet::from_iter(offline).into_iter().filter(|name| !online.contains(name)));
+    let offline: Vec<_> =
+        BTreeSet::from_iter(offline).into_iter().filter(|name| !online.contains(name)).collect();
     Ok(describe_frozen(&manager, &offline).map(|text| format!("{text}: {}", offline_remedy(&manager))))
 }
 

@@ -67,7 +67,7 @@ pub fn plan(current: &Config, desired: &DesiredConfig) -> Plan {
         .resources
         .iter()
         .filter(|resource| resource.is_absent() && indices.contains_key(&resource.name));
-    plan_resource_removal(&mut plan, &Vec::from_iter(removed.map(|resource| resource.name.as_str())));
+    plan_resource_removal(&mut plan, &removed.map(|resource| resource.name.as_str()).collect::<Vec<_>>());
     plan
 }
 

@@ -341,7 +341,11 @@ fn unresponsive_nodes(observations: &[NodeObservation], ignore: &[String]) -> Ve
                 format!("{names} {verb} powered off or disconnected from the network{reason}"),
                 format!(
                     "a node without a vote does not count towards quorum: power it on, or add {} to pve_ignore_checks",
-                    Vec::from_iter(problem.attributed_to.iter().map(|name| format!("{NODE_OFF}:{name}")))
+                    problem
+                        .attributed_to
+                        .iter()
+                        .map(|name| format!("{NODE_OFF}:{name}"))
+                        .collect::<Vec<_>>()
                         .join(",")
                 ),
             ),

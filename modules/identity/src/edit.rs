@@ -134,8 +134,9 @@ impl Preview {
                 }
             };
             let changed = text.lines().filter(|line| !other.contains(line));
-            let lines: String =
-                changed.map(|line| Vec::from_iter(line.split(' ').map(shorten)).join(" ") + "\n").collect();
+            let lines: String = changed
+                .map(|line| line.split(' ').map(shorten).collect::<Vec<_>>().join(" ") + "\n")
+                .collect();
             String::from_utf8_lossy(&encode(&lines)).into_owned()
         })
     }

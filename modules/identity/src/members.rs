@@ -109,7 +109,9 @@ pub fn activities(node: &Node, own_name: &str, resumable: &str) -> anyhow::Resul
     let replicating = || {
         let running =
             observe::replicas::local(node, own_name)?.into_iter().filter(|replica| replica.is_running);
-        anyhow::Ok(Vec::from_iter(running.map(|replica| format!("the replication job {}", replica.job.id))))
+        anyhow::Ok(
+            running.map(|replica| format!("the replication job {}", replica.job.id)).collect::<Vec<_>>(),
+        )
     };
     let deadline = Deadline::after(node, REPLICATION_TIMEOUT);
     let mut running = deadline.wait(node, "replication to finish", Duration::from_secs(1), || {
@@ -121,11 +123,10 @@ pub fn activities(node: &Node, own_name: &str, resumable: &str) -> anyhow::Resul
         })
     })?;
     running.extend(tasks::running(node)?.iter().map(ToString::to_string));
-    let mut problems = Vec::from_iter(
-        running
-            .iter()
-            .map(|task| format!("{own_name} is busy with {task}: run this again when that has finished")),
-    );
+    let mut problems: Vec<_> = running
+        .iter()
+        .map(|task| format!("{own_name} is busy with {task}: run this again when that has finished"))
+        .collect();
     let unfinished = operation::unfinished(node)?.filter(|journal| journal.kind != resumable);
     problems.extend(unfinished.map(|journal| {
         format!("the operation {} has not finished on {own_name}: run sddc.pve.recover", journal.id)

@@ -115,11 +115,11 @@ impl Search<'_> {
             None if self.regenerated.iter().any(|other| other == path) => "",
             None => text,
         };
-        let [present, kept] = [text, after].map(|text| BTreeSet::from_iter(text.lines()));
+        let [present, kept] = [text, after].map(|text| text.lines().collect::<BTreeSet<_>>());
         let mentions = |text| str::lines(text).zip(1..).filter(|(line, _)| (self.is_mention)(line));
         let changed: Vec<(&str, usize)> = mentions(text).filter(|(line, _)| !kept.contains(line)).collect();
-        let mut remaining =
-            Vec::from_iter(mentions(text).filter(|(line, _)| kept.contains(line)).map(|(_, number)| number));
+        let mut remaining: Vec<_> =
+            mentions(text).filter(|(line, _)| kept.contains(line)).map(|(_, number)| number).collect();
         // A line may still have a mention after it has been edited.
         for (edited, _) in mentions(after).filter(|(line, _)| !present.contains(line)) {
             let original = changed.iter().max_by_key(|(line, _)| similarity(line, edited));
@@ -127,13 +127,13 @@ impl Search<'_> {
         }
         remaining.sort_unstable();
         remaining.dedup();
-        let afterwards = Vec::from_iter(mentions(after).map(|(_, number)| number));
+        let afterwards: Vec<_> = mentions(after).map(|(_, number)| number).collect();
         let row = |label: &str, numbers: &[usize]| {
             format!("  {label}  {}, {}", path.escape_debug(), describe_lines(numbers))
         };
         let mut rows = Vec::new();
         if !changed.is_empty() {
-            rows.push(row(CHANGED, &Vec::from_iter(changed.iter().map(|(_, number)| *number))));
+            rows.push(row(CHANGED, &changed.iter().map(|(_, number)| *number).collect::<Vec<_>>()));
         }
         match (remaining.is_empty(), remaining == afterwards) {
             (true, _) => {}
@@ -155,12 +155,12 @@ fn entries(node: &Node, directory: &str) -> anyhow::Result<Vec<String>> {
 /// Returns the number of words that two lines share.
 fn similarity(line: &str, other: &str) -> usize {
     let [words, other_words] =
-        [line, other].map(|line| BTreeSet::from_iter(line.split([' ', '\t', ',', ':'])));
+        [line, other].map(|line| line.split([' ', '\t', ',', ':']).collect::<BTreeSet<_>>());
     words.intersection(&other_words).count()
 }
 
 fn describe_lines(numbers: &[usize]) -> String {
-    let listed = Vec::from_iter(numbers.iter().take(MAX_LISTED_LINES).map(usize::to_string)).join(", ");
+    let listed = numbers.iter().take(MAX_LISTED_LINES).map(usize::to_string).collect::<Vec<_>>().join(", ");
     match numbers.len() {
         1 => format!("line {listed}"),
         count if count <= MAX_LISTED_LINES => format!("lines {listed}"),

@@ -150,7 +150,7 @@ pub fn ensure_none(refusals: &[Finding]) -> anyhow::Result<()> {
     anyhow::ensure!(
         refusals.is_empty(),
         "{}",
-        Vec::from_iter(refusals.iter().map(Finding::to_string)).join("; ")
+        refusals.iter().map(Finding::to_string).collect::<Vec<_>>().join("; ")
     );
     Ok(())
 }

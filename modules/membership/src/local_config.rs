@@ -90,7 +90,7 @@ pub fn references(node: &Node) -> anyhow::Result<References> {
     let config = read_text(node, &config_path)?;
     let settings = options_file::settings(&config);
     let acme = |property| property_string::get(settings.get("acme")?, property);
-    let domains = Vec::from_iter(settings.iter().filter(|(key, _)| key.starts_with("acmedomain")));
+    let domains: Vec<_> = settings.iter().filter(|(key, _)| key.starts_with("acmedomain")).collect();
     if !domains.is_empty() || acme("domains").is_some() {
         let account = acme("account").unwrap_or("default");
         add(&format!("{ACME}/{account}"), format!("the ACME account {account}"));
@@ -116,7 +116,7 @@ pub fn summarise_lost(local_settings: &Settings, cluster: Option<&Settings>) -> 
         }
         _ => format!("{kind} {}", names.join(", ")),
     };
-    (!names_by_kind.is_empty()).then(|| Vec::from_iter(names_by_kind.iter().map(describe)).join("; "))
+    (!names_by_kind.is_empty()).then(|| names_by_kind.iter().map(describe).collect::<Vec<_>>().join("; "))
 }
 
 /// Describes what stops working because of lost files, in the cases where the file names do not make that obvious.
@@ -127,7 +127,7 @@ pub fn describe_consequences(
 ) -> Vec<String> {
     let (mut warnings, mut acme_objects) = (Vec::new(), Vec::new());
     for path in lost_names(local_settings, cluster).filter_map(|name| name.strip_prefix("file ")) {
-        let used_objects = Vec::from_iter(references.get(path).into_iter().flatten().map(String::as_str));
+        let used_objects: Vec<_> = references.get(path).into_iter().flatten().map(String::as_str).collect();
         if path.starts_with(ACME) {
             acme_objects.extend(used_objects);
         } else if !used_objects.is_empty() {
@@ -182,7 +182,7 @@ pub fn post_join_warnings(
 pub fn storage_advice(name: &str, local_settings: &Settings, cluster: &Settings) -> Vec<String> {
     let only_in = |first: &Settings, second: &Settings| {
         let names = first.keys().filter(|key| *key != INSTALLER_SETTINGS[0] && !second.contains_key(*key));
-        Vec::from_iter(names.filter_map(|key| key.strip_prefix("storage "))).join(", ")
+        names.filter_map(|key| key.strip_prefix("storage ")).collect::<Vec<_>>().join(", ")
     };
     let (lost, new) = (only_in(local_settings, cluster), only_in(cluster, local_settings));
     let lost = (!lost.is_empty()).then(|| {
@@ -245,7 +245,7 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
         }
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             let is_comment = line.trim_start().starts_with('#');
-            match (file, &Vec::from_iter(line.trim().split(':'))[..]) {
+            match (file, &line.trim().split(':').collect::<Vec<_>>()[..]) {
                 ("vzdump.cron", _) if CRON_HEADER.iter().any(|prefix| line.starts_with(prefix)) => {}
                 ("datacenter.cfg", _) if is_comment => add("setting notes".to_owned(), line),
                 _ if is_comment => add(unrecognised_key.clone(), line),
@@ -309,7 +309,7 @@ fn is_blank(file: &str, content: &[u8]) -> bool {
         // Older releases store the node's own host key in this file, under both its name and its address.
         "priv/known_hosts" => {
             let keys = text.lines().filter(|line| !line.trim().is_empty()).map(|line| line.split(' ').nth(2));
-            BTreeSet::from_iter(keys).len() <= 1
+            keys.collect::<BTreeSet<_>>().len() <= 1
         }
         _ => file.ends_with(".cfg") && text.trim().is_empty(),
     }

@@ -67,7 +67,7 @@ fn arguments(
 }
 
 fn recover(on: &Fake, nodes: &[&Fake], apply: bool) -> Map<String, Value> {
-    let args = json!({"nodes": Vec::from_iter(nodes.iter().map(|fake| entry(fake))), "apply": apply});
+    let args = json!({"nodes": nodes.iter().map(|fake| entry(fake)).collect::<Vec<_>>(), "apply": apply});
     fields(run_module(
         pve_cluster_recover::run,
         &on.node(),
@@ -97,7 +97,8 @@ fn cut_pair() -> [Fake; 2] {
 }
 
 fn reconnect(on: &Fake, nodes: &[Value], networks: Value, check_mode: bool) -> Map<String, Value> {
-    let hosts = Vec::from_iter(nodes.iter().map(|node| json!({"host": node["name"], "info": node["info"]})));
+    let hosts: Vec<_> =
+        nodes.iter().map(|node| json!({"host": node["name"], "info": node["info"]})).collect();
     let args = json!({"hosts": hosts, "link_networks": networks, "reconnect": true});
     fields(run_module(
         pve_cluster_links::run,
@@ -418,7 +419,7 @@ fn temporary_link_does_not_keep_the_file_from_being_copied() {
 fn no_node_is_admitted_to_an_invalid_node_list() {
     let first = member("pve1", &three_nodes().replace("10.88.0.13", "10.88.0.12"), &NAMES);
     let refusals = membership::conf_guard::query(&first.node(), &[]).unwrap();
-    assert_eq!(Vec::from_iter(refusals.iter().map(|refusal| &refusal.id)), ["invalid-configuration"]);
+    assert_eq!(refusals.iter().map(|refusal| &refusal.id).collect::<Vec<_>>(), ["invalid-configuration"]);
     assert!(membership::conf_guard::query(&first.node(), &["pve3".into()]).unwrap().is_empty());
 }
 

@@ -98,11 +98,11 @@ fn high_availability(count: u32) -> Result<Duration> {
         );
         (id.to_string(), json!({ "node": node, "type": "qemu", "version": 1 }))
     };
-    fake.write("/etc/pve/.vmlist", json!({ "ids": Value::from_iter(ids.clone().map(guest)) }).to_string());
+    fake.write("/etc/pve/.vmlist", json!({ "ids": ids.clone().map(guest).collect::<Value>() }).to_string());
     // The fake pmxcfs updates its derived files when the first program runs, so trigger that before timing.
     gather(&fake.node(), Duration::from_secs(1));
-    let resources = Vec::from_iter(ids.map(|id| format!("vm:{id}")));
-    let rule = json!({ "name": "near", "resources": Vec::from_iter(resources.iter().step_by(10)), "nodes": ["pve1", "pve2"], "strict": true });
+    let resources: Vec<_> = ids.map(|id| format!("vm:{id}")).collect();
+    let rule = json!({ "name": "near", "resources": resources.iter().step_by(10).collect::<Vec<_>>(), "nodes": ["pve1", "pve2"], "strict": true });
     let args = json!({ "cluster_name": "oracle", "resources": resources, "rules": [rule] });
     timed(&pve_ha::MODULE, pve_ha::run, &fake, &args)
 }
@@ -117,6 +117,6 @@ fn network(count: u32) -> Result<Duration> {
         status + "\nPackage: ifupdown2\nStatus: install ok installed\nVersion: 3.3.0\n",
     );
     let bridge = |id| json!({ "name": format!("vmbr{id}"), "ports": [format!("eno2.{id}")] });
-    let args = json!({ "cluster_name": "oracle", "interfaces": Vec::from_iter((1..=count).map(bridge)) });
+    let args = json!({ "cluster_name": "oracle", "interfaces": (1..=count).map(bridge).collect::<Vec<_>>() });
     timed(&pve_network::MODULE, pve_network::run, &fake, &args)
 }

@@ -56,7 +56,7 @@ fn shutdown_records_the_guests_even_if_the_members_are_unknown() {
         set_members_file(&fake, members);
         stop_guests(&fake).unwrap();
         let hold = Hold::active(&fake.node()).unwrap();
-        assert_eq!(Vec::from_iter(hold.guests.iter().map(|guest| guest.vmid)), [100], "{members:?}");
+        assert_eq!(hold.guests.iter().map(|guest| guest.vmid).collect::<Vec<_>>(), [100], "{members:?}");
         assert_eq!(Vec::from_iter(hold.members), ["pve1", "pve2"], "{members:?}");
     }
 }
@@ -131,7 +131,7 @@ fn no_reader_treats_an_unmounted_pmxcfs_as_empty() {
     ];
     let fake = unmounted();
     let offenders = readers.iter().filter(|(_, read)| !read(&fake.node()).contains(NOT_MOUNTED));
-    assert_eq!(Vec::from_iter(offenders.map(|(name, _)| *name)), [""; 0]);
+    assert_eq!(offenders.map(|(name, _)| *name).collect::<Vec<_>>(), [""; 0]);
 }
 
 #[test]

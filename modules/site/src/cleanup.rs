@@ -96,13 +96,13 @@ pub(crate) fn finish_batch(step: &mut Step<'_>) -> Result<Output, Failure> {
         revoke(step, host_plan)
             .map_err(|failure| Failure { msg: with_failed_joins(&failure.msg, &plan), ..failure })?;
     }
-    let mut problems = Vec::from_iter(unfinished.iter().map(|(host_plan, FailedJoin { reason, .. })| {
+    let mut problems: Vec<_> = unfinished.iter().map(|(host_plan, FailedJoin { reason, .. })| {
         format!(
             "{} did not finish joining {}, and was not rolled back: {reason}. Correct the cause, and run this again to \
              finish the join",
             host_plan.node.name, plan.cluster_name
         )
-    }));
+    }).collect();
     if !unreachable.is_empty() {
         problems.push(format!(
             "{} became unreachable while joining {}, and may already be in its node list: bring the node back online \

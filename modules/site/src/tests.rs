@@ -167,7 +167,8 @@ impl Caller for HostCaller<'_> {
                 let join_data = args.nodes.iter().map(join_data).collect();
                 let admission = Some(member::Admission { join_data, ..Default::default() });
                 let state = state_name(args.state).unwrap_or("present".to_owned());
-                let args = json!({ "state": state, "nodes": Vec::from_iter(args.nodes.iter().map(node)) });
+                let args =
+                    json!({ "state": state, "nodes": args.nodes.iter().map(node).collect::<Vec<_>>() });
                 *result = run.call(
                     host,
                     "cluster_member",

@@ -108,9 +108,8 @@ mod tests {
             (Some("raid10"), &[8, 9, 8, 9], " (8.0 GB) and  (9.0 GB) differ in size"),
             (Some("raid10"), &[8; 5], "raid10 needs an even number"),
         ] {
-            let disks = Vec::from_iter(
-                gigabytes.iter().map(|size| Disk { size: size * 1_000_000_000, ..Disk::default() }),
-            );
+            let disks: Vec<_> =
+                gigabytes.iter().map(|size| Disk { size: size * 1_000_000_000, ..Disk::default() }).collect();
             match raid_level("tank", level, &Vec::from_iter(&disks)) {
                 Ok(actual) => assert_eq!(actual, expected),
                 Err(error) => {

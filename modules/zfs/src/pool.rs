@@ -188,7 +188,10 @@ impl Request<'_> {
             Action::Create { level, disks } => {
                 let disks = disks.iter().map(|disk| format!("{} ({})", disk.path, format_size(disk.size)));
                 let note = if *level == "single" { ", without redundancy" } else { "" };
-                Some(format!("create pool {name} ({level}{note}) on {}", Vec::from_iter(disks).join(", ")))
+                Some(format!(
+                    "create pool {name} ({level}{note}) on {}",
+                    disks.collect::<Vec<_>>().join(", ")
+                ))
             }
         }
     }
@@ -221,7 +224,7 @@ impl Request<'_> {
         disks: &[Disk],
         warnings: &mut Vec<String>,
     ) -> anyhow::Result<String> {
-        let devices = Vec::from_iter(disks.iter().map(|disk| disk.path.as_str())).join(",");
+        let devices = disks.iter().map(|disk| disk.path.as_str()).collect::<Vec<_>>().join(",");
         let change = Change::new("create the pool", "create", format!("/nodes/{}/disks/zfs", self.own_name));
         let change = change.with("name", self.name).with("raidlevel", level).with("devices", &devices);
         let change = change.with("ashift", self.ashift.to_string());

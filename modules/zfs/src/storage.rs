@@ -53,7 +53,7 @@ impl Request<'_> {
 
     /// Returns the existing storage to use, or `None` if there is none yet.
     fn select<'s>(&self, storages: &'s Storages) -> anyhow::Result<Option<&'s Storage>> {
-        let on_pool = Vec::from_iter(storages.iter().filter(|storage| self.is_on_pool(storage)));
+        let on_pool: Vec<_> = storages.iter().filter(|storage| self.is_on_pool(storage)).collect();
         let named = storages.get(self.id.unwrap_or(self.pool));
         if self.id.is_none() && !on_pool.is_empty() {
             let own = on_pool.iter().copied().find(|storage| self.includes_node(storage));

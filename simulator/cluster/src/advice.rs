@@ -60,7 +60,7 @@ fn reboot_unreachable(simulation: &Simulation, text: &str) -> bool {
     let is_refusing = |node: &usize| {
         text.contains("Permission denied (publickey") && !world.accepts_key(*node, CONTROLLER_KEY)
     };
-    let nodes = Vec::from_iter((0..world.nodes.len()).filter(is_refusing));
+    let nodes: Vec<_> = (0..world.nodes.len()).filter(is_refusing).collect();
     for &node in &nodes {
         world.log(node, "ADVICE reboot");
         world.lose_power(node, true);
@@ -107,7 +107,7 @@ fn run_playbooks(simulation: &Simulation, scenario: &Scenario, text: &str) -> bo
         (is_advised && world.standalone_problem(node).is_none()).then_some(name)
     });
     let mut names =
-        Vec::from_iter(simulation.world().nodes.iter().map(|machine| machine.name.clone())).into_iter();
+        simulation.world().nodes.iter().map(|machine| machine.name.clone()).collect::<Vec<_>>().into_iter();
     let to_rejoin = names.find(|name| text.contains(&format!(": run sddc.pve.rejoin -e pve_rejoin={name}")));
     if let Some(name) = former_member {
         run("remove", json!({"pve_remove": name}));

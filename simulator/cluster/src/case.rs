@@ -175,14 +175,14 @@ impl Case {
 /// Runs a playbook that has reached its goal once more. It must neither change anything nor report a change.
 fn check_idempotence(simulation: &Simulation, play: &Play) {
     let configurations =
-        |world: &World| Vec::from_iter((0..world.nodes.len()).map(|node| world.configuration(node)));
+        |world: &World| (0..world.nodes.len()).map(|node| world.configuration(node)).collect::<Vec<_>>();
     simulation.world().injections.clear();
     let before = configurations(&simulation.world());
     let outcome = run_playbook(simulation, play);
     let mut world = simulation.world();
     let after = configurations(&world);
     let files = after.iter().zip(&before).flat_map(|(after, before)| after.changes_since(before));
-    let changes = Vec::from_iter(files.chain(outcome.changed_tasks.iter().map(String::as_str)));
+    let changes: Vec<_> = files.chain(outcome.changed_tasks.iter().map(String::as_str)).collect();
     if !is_success(&outcome) {
         world.violate(format!("a further run fails: {}", messages(&outcome)));
     } else if !changes.is_empty() {
@@ -199,7 +199,7 @@ fn messages(outcome: &Outcome) -> String {
         .failures
         .iter()
         .map(|failure| format!("[{}] {}: {}", failure.host, failure.task, failure.message));
-    Vec::from_iter(lines).join("\n")
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Runs a playbook with the files that earlier runs have left on the controller.

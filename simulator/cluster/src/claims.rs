@@ -67,10 +67,9 @@ impl World {
             None => Some("it has no corosync.conf".to_owned()),
             Some(config) => {
                 let is_listed = |node: &usize| config.member(&self.nodes[*node].name).is_some();
-                let links = Vec::from_iter(
-                    config.members.iter().take(1).flat_map(|member| member.links.keys().copied()),
-                );
-                self.cluster_problem(&Vec::from_iter((0..self.nodes.len()).filter(is_listed)), &links)
+                let links: Vec<_> =
+                    config.members.iter().take(1).flat_map(|member| member.links.keys().copied()).collect();
+                self.cluster_problem(&(0..self.nodes.len()).filter(is_listed).collect::<Vec<_>>(), &links)
             }
         };
         problem

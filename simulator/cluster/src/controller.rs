@@ -103,8 +103,8 @@ impl Hosts for Controller {
     fn run(&mut self, calls: Vec<Call>) -> Result<Vec<Reply>, Interrupted> {
         self.sleep(TASK_OVERHEAD)?;
         self.0.world().task_count += 1;
-        let sessions = Vec::from_iter(calls.into_iter().map(|call| self.start(call)));
-        let pids = Vec::from_iter(sessions.iter().flatten().map(|session| session.pid));
+        let sessions: Vec<_> = calls.into_iter().map(|call| self.start(call)).collect();
+        let pids: Vec<_> = sessions.iter().flatten().map(|session| session.pid).collect();
         let has_ended = self.0.wait_for(MAX_TASK_DURATION, move |world| {
             world.is_controller_lost || pids.iter().all(|pid| !world.processes.contains_key(pid))
         });

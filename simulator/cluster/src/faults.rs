@@ -85,7 +85,7 @@ impl World {
             time: self.now,
             description,
         };
-        let due = Vec::from_iter(self.injections.extract_if(.., |(_, due)| *due == number));
+        let due: Vec<_> = self.injections.extract_if(.., |(_, due)| *due == number).collect();
         // In the trace, an atomic write appears only as the rename that completes it.
         let is_detail =
             effect.description.starts_with("fsync ") || effect.description.contains(TEMPORARY_FILE);

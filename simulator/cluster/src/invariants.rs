@@ -26,7 +26,7 @@ impl World {
         let is_active = |node: &usize| {
             self.corosync(*node).is_some() && self.is_quorate(*node) && !self.is_ring_stalled(*node)
         };
-        let quorate = Vec::from_iter((0..self.nodes.len()).filter(is_active));
+        let quorate: Vec<_> = (0..self.nodes.len()).filter(is_active).collect();
         let key = |node: usize| self.corosync(node).map(|corosync| &corosync.key);
         if quorate.iter().any(|a| quorate.iter().any(|b| key(*a) == key(*b) && !self.ring(*a).contains(b))) {
             self.violate("two parts of the cluster are quorate".to_owned());
@@ -35,13 +35,15 @@ impl World {
 
     /// Returns the guests in the pmxcfs of any node, or on the disk of a node that has been shut down.
     pub fn guests(&self) -> Guests {
-        let databases = Vec::from_iter((0..self.nodes.len()).filter_map(|node| {
-            if self.nodes[node].is_shut_down {
-                self.database_in(&self.text(node, DATABASE)?)
-            } else {
-                Some(self.pmxcfs(node)?.database.clone())
-            }
-        }));
+        let databases: Vec<_> = (0..self.nodes.len())
+            .filter_map(|node| {
+                if self.nodes[node].is_shut_down {
+                    self.database_in(&self.text(node, DATABASE)?)
+                } else {
+                    Some(self.pmxcfs(node)?.database.clone())
+                }
+            })
+            .collect();
         let files = databases.iter().flat_map(|database| &database.tree);
         files.filter_map(|(path, entry)| Some((guest_of(path)?.2, entry.data.clone()))).collect()
     }

@@ -22,8 +22,8 @@ const END: &str = "<!-- simulation:end -->";
 const PROGRESS_INTERVAL: usize = 500;
 
 fn main() -> anyhow::Result<ExitCode> {
-    let args = Vec::from_iter(std::env::args().skip(1));
-    let cases: Vec<Case> = match Vec::from_iter(args.iter().map(String::as_str)).as_slice() {
+    let args: Vec<_> = std::env::args().skip(1).collect();
+    let cases: Vec<Case> = match args.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
         ["replay", id] => {
             let report = id.parse::<Case>()?.run();
             writeln!(io::stdout(), "{}", report.trace.join("\n"))?;

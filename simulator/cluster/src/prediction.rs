@@ -36,7 +36,7 @@ pub fn predict(scenario: &str, fault: &str, moment: &Moment<'_>) -> anyhow::Resu
     let journal = node.and_then(|node| world.journal(node, &format!("{id}.json")));
     Ok(json!({
         "case": case.to_string(),
-        "nodes": Vec::from_iter(world.nodes.iter().map(|node| &node.name)),
+        "nodes": world.nodes.iter().map(|node| &node.name).collect::<Vec<_>>(),
         "start": state(&scenario.starting_state()),
         "variables": scenario.play().extra_vars,
         "victim": victim.context("no other node lost power")?.0,
@@ -91,7 +91,7 @@ fn state(world: &World) -> Value {
         guests.extend(own.map(|(path, file)| json!({"node": name, "path": &**path, "config": file.text()})));
     }
     json!({
-        "members": Vec::from_iter(members.iter().map(|member| &member.name)),
+        "members": members.iter().map(|member| &member.name).collect::<Vec<_>>(),
         "link_count": members.first().map_or(0, |member| member.links.len()),
         "config_version": config.as_ref().map(|config| config.version),
         "guests": guests,

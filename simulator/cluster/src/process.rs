@@ -208,7 +208,8 @@ impl Host for Process {
     }
 
     fn run_workers(&self, threads: usize, worker: &(dyn Fn() + Sync)) {
-        let ids = Vec::from_iter((1..threads).map(|_| self.simulation.world().scheduler.add(Some(self.pid))));
+        let ids: Vec<_> =
+            (1..threads).map(|_| self.simulation.world().scheduler.add(Some(self.pid))).collect();
         let result = thread::scope(|scope| {
             ids.iter().for_each(|id| _ = scope.spawn(|| self.simulation.run_thread(*id, worker)));
             let result = panic::catch_unwind(AssertUnwindSafe(worker));

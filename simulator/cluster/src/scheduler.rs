@@ -161,8 +161,8 @@ fn hand_over(world: &mut World) {
             wait if (wait.condition)(world) => wait.not_before.min(wait.deadline).max(world.now),
             wait => wait.deadline.max(world.now),
         };
-        let times =
-            Vec::from_iter(world.scheduler.threads.iter().map(|(id, thread)| (*id, ready_at(thread))));
+        let times: Vec<_> =
+            world.scheduler.threads.iter().map(|(id, thread)| (*id, ready_at(thread))).collect();
         let Some(earliest) = times.iter().map(|(_, time)| *time).min() else { return };
         if let Some(time) = world.next_event().filter(|time| *time <= earliest) {
             world.now = world.now.max(time);
@@ -170,7 +170,7 @@ fn hand_over(world: &mut World) {
             continue;
         }
         world.now = earliest;
-        let ready = Vec::from_iter(times.into_iter().filter(|(_, time)| *time == earliest));
+        let ready: Vec<_> = times.into_iter().filter(|(_, time)| *time == earliest).collect();
         let (id, _) = ready[world.random.below(ready.len())];
         world.scheduler.running = id;
         world.scheduler.threads[&id].handle.iter().for_each(Thread::unpark);

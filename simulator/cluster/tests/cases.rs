@@ -23,7 +23,7 @@ fn failures(cases: &[Case]) -> Vec<String> {
 
 #[test]
 fn a_sample_of_single_faults_keeps_the_invariants() {
-    let cases = Vec::from_iter(SCENARIOS.iter().flat_map(single_faults).step_by(STEP));
+    let cases: Vec<_> = SCENARIOS.iter().flat_map(single_faults).step_by(STEP).collect();
     assert!(cases.len() > 20, "{}", cases.len());
     let failures = failures(&cases);
     assert!(failures.is_empty(), "{}", failures.join("\n"));
@@ -117,7 +117,7 @@ fn faults_that_once_did_harm_need_no_more_effort_than_expected() {
             effect.node.contains(node)
                 && format!("{}: {}\n", effect.process, effect.description).contains(text)
         });
-        let numbers = Vec::from_iter(effects.map(|(number, _)| number));
+        let numbers: Vec<_> = effects.map(|(number, _)| number).collect();
         let number = *if position == Last { numbers.last() } else { numbers.first() }.expect(text);
         let case = Case { scenario, faults: vec![(fault, number)], seed: 0 };
         let report = case.run();

@@ -92,7 +92,7 @@ pub fn compare_with_ansible(play: &Play, transcript: &Transcript, outcome: &Outc
             .iter()
             .filter_map(|(call, _)| call.address.as_ref())
             .filter(|other| **other != own);
-        for other in BTreeSet::from_iter(others) {
+        for other in others.collect::<BTreeSet<_>>() {
             for kind in ["replies", "calls"] {
                 std::os::unix::fs::symlink(
                     format!("{own}.{kind}"),

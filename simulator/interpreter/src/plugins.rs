@@ -192,8 +192,8 @@ fn add_results(args: &mut Fields, names: &[Json], hosts: &[Value], scope: &Value
     let (mut results, mut common) = (Fields::new(), None::<Fields>);
     for host in hosts {
         let (variables, mut found) = (get(scope, "hostvars").get_item(host)?, Fields::new());
-        let registered =
-            Vec::from_iter(names.iter().filter_map(Json::as_str).map(|name| get(&variables, name)));
+        let registered: Vec<_> =
+            names.iter().filter_map(Json::as_str).map(|name| get(&variables, name)).collect();
         let has_failed = |result: &Value| get(result, "failed").is_true();
         let has_failure = registered.iter().any(has_failed);
         for result in registered.into_iter().filter(|result| has_failed(result) == has_failure) {

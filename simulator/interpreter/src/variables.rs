@@ -95,7 +95,7 @@ fn hosts(scope: &Value) -> Result<Value, Error> {
         let text = |name: &str| given(name).map(|value| value.to_string());
         let link =
             |number: u8| text(&format!("pve_link{number}")).map(|address| context! { number, address });
-        let links = Vec::from_iter((0..8).filter_map(link));
+        let links: Vec<_> = (0..8).filter_map(link).collect();
         Ok(context! {
             host,
             reached_at => given("ansible_host").unwrap_or(host.clone()),

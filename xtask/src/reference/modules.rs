@@ -96,7 +96,7 @@ fn joined<'a>(rows: impl IntoIterator<Item = &'a Rows>) -> String {
 /// Returns a module's own rows, and a paragraph that lists its common ones. `kind` is `options` or `results`.
 fn own_and_common(kind: &str, all: &[Rows], common: &[Rows]) -> (String, String) {
     let (shared, own): (Vec<_>, Vec<_>) = all.iter().partition(|rows| common.contains(rows));
-    let labels = Vec::from_iter(shared.iter().map(|rows| rows.label.as_str())).join(", ");
+    let labels = shared.iter().map(|rows| rows.label.as_str()).collect::<Vec<_>>().join(", ");
     let paragraph = format!("[Common {kind}](../module-reference.md#common-{kind}): {labels}.\n\n");
     (joined(own), if shared.is_empty() { String::new() } else { paragraph })
 }
@@ -138,7 +138,7 @@ fn page(name: &str, module: &Module, common: &Tables) -> Result<String> {
     let (Module { doc, examples, .. }, tables) = (module, Tables::of(module)?);
     let prose = |text: &str| markdown(text).replace("\\|", "|");
     let paragraphs =
-        |value: &Value| String::from_iter(texts(value).iter().map(|text| format!("\n{}\n", prose(text))));
+        |value: &Value| texts(value).iter().map(|text| format!("\n{}\n", prose(text))).collect::<String>();
     let mut page = format!("{GENERATED_NOTICE}# {PREFIX}{name}\n");
     page += &[&doc["description"], &doc["requirements"]].map(paragraphs).concat();
     page += &format!("\n## Examples\n\n```yaml\n{}\n```\n", examples.trim().trim_start_matches("---\n"));
@@ -155,7 +155,7 @@ fn page(name: &str, module: &Module, common: &Tables) -> Result<String> {
     );
     let (checks, notes): (Vec<_>, Vec<_>) =
         texts(&doc["notes"]).into_iter().partition(|note| note.starts_with("Check V("));
-    let mut items = Vec::from_iter(notes.iter().map(|note| prose(note)));
+    let mut items: Vec<_> = notes.iter().map(|note| prose(note)).collect();
     items.extend(
         (!checks.is_empty())
             .then(|| "[Checks](../checks.md) lists the module's checks and their remedies.".to_owned()),
@@ -259,8 +259,8 @@ mod tests {
     fn what_many_modules_share_is_described_only_in_the_index() {
         let pages = pages(&modules("")).unwrap();
         for text in ["| `id` | int | required | Its number.", "| `msg` |  |  | Summary. |"] {
-            let found =
-                Vec::from_iter(pages.iter().filter(|(_, page)| page.contains(text)).map(|(path, _)| path));
+            let found: Vec<_> =
+                pages.iter().filter(|(_, page)| page.contains(text)).map(|(path, _)| path).collect();
             assert_eq!(found, ["docs/module-reference.md"]);
         }
         assert!(pages["docs/modules/pve_zfs.md"].contains("#common-options): `id` (required).\n"));

@@ -55,7 +55,7 @@ impl Progress {
                 last_line => format!("{name} ({last_line})"),
             }
         };
-        Vec::from_iter(self.running().iter().map(describe)).join(", ")
+        self.running().iter().map(describe).collect::<Vec<_>>().join(", ")
     }
 }
 

@@ -48,7 +48,7 @@ impl Selection {
     /// Parses the command line. `version` is the project version, which determines which test results are stale.
     pub fn from_args(args: &[String], all_long_tests: &[LongTest], version: &str) -> Result<Selection> {
         let mut selection = Selection::default();
-        match Vec::from_iter(args.iter().map(String::as_str))[..] {
+        match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             [] => selection.jobs.extend(LAYERS.iter().filter(|layer| layer.is_default).map(Job::from_layer)),
             ["--full"] => {
                 let short_layers =
@@ -119,7 +119,7 @@ impl Selection {
                 (Some(test), _) => Job::from_long_test(test),
                 (None, Some(layer)) => Job::from_layer(layer),
                 (None, None) => {
-                    let layers = Vec::from_iter(LAYERS.iter().map(|layer| layer.name)).join(", ");
+                    let layers = LAYERS.iter().map(|layer| layer.name).collect::<Vec<_>>().join(", ");
                     bail!(
                         "there is no test {name:?}; the tests are {layers}, and those in {}\n{USAGE}",
                         long_tests::FILE
@@ -215,7 +215,7 @@ workflow 100 1.0.0 2030-01-03
 
     #[test]
     fn a_named_test_runs_once_after_its_prerequisites() {
-        let names = |line| Vec::from_iter(select(line).unwrap().jobs.into_iter().map(|job| job.name));
+        let names = |line| select(line).unwrap().jobs.into_iter().map(|job| job.name).collect::<Vec<_>>();
         assert_eq!(names("new venv new"), ["build", "venv", "image", "new"]);
         assert_eq!(names("fmt"), ["fmt"]);
     }

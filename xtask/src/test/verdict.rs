@@ -92,7 +92,7 @@ mod tests {
             (PASSED, "a 7 2.0.0 2030-02-02"),
         ] {
             verdict.record(&mut test, Pass { version: "2.0.0".into(), date: "2030-02-02".into() });
-            assert_eq!(Vec::from_iter(test.to_string().split_whitespace()).join(" "), expected);
+            assert_eq!(test.to_string().split_whitespace().collect::<Vec<_>>().join(" "), expected);
         }
     }
 }

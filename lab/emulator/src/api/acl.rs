@@ -35,7 +35,7 @@ pub fn list_entries(request: &Request<'_>) -> ApiResult {
         };
         json!({"path": line.get(field::ACL_PATH), "propagate": u8::from(line.get(field::ACL_PROPAGATE) == "1"), "roleid": line.get(field::ACL_ROLE), "type": kind, "ugid": subject})
     };
-    Ok(Value::from_iter(UserCfg::load(host).entries("acl").filter(is_visible).map(to_json)).into())
+    Ok(UserCfg::load(host).entries("acl").filter(is_visible).map(to_json).collect::<Value>().into())
 }
 
 pub fn change(request: &Request<'_>) -> ApiResult {
@@ -96,7 +96,7 @@ pub fn permissions(request: &Request<'_>) -> ApiResult {
         .privileges(subject, path)
         .into_iter()
         .map(|(name, propagates)| (name, u8::from(propagates)));
-    Ok(json!({ path: Value::from_iter(privileges) }).into())
+    Ok(json!({ path: privileges.collect::<Value>() }).into())
 }
 
 /// Returns whether the components form a valid ACL path (PVE/AccessControl.pm, `check_path`).

@@ -19,13 +19,15 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
                     .require_any(host, &format!("/access/groups/{}", line.get(field::ID)), &privileges)
                     .is_ok()
             });
-            Ok(Value::from_iter(visible.map(|line| {
-                with_comment(
-                    json!({"groupid": line.get(field::ID), "users": line.get(field::GROUP_USERS)}),
-                    line.text(field::GROUP_COMMENT),
-                )
-            }))
-            .into())
+            Ok(visible
+                .map(|line| {
+                    with_comment(
+                        json!({"groupid": line.get(field::ID), "users": line.get(field::GROUP_USERS)}),
+                        line.text(field::GROUP_COMMENT),
+                    )
+                })
+                .collect::<Value>()
+                .into())
         }
         ("GET", Some(id)) => {
             caller.require_any(host, "/access/groups", &["Sys.Audit", "Group.Allocate"])?;

@@ -23,12 +23,12 @@ pub fn call(request: &Request<'_>, path_id: Option<&str>) -> ApiResult {
         |pool: &Line| with_comment(json!({"poolid": pool.get(field::ID)}), pool.text(field::POOL_COMMENT));
     let mut cfg = UserCfg::load(host);
     if request.method == "GET" && !params.contains_key("poolid") {
-        return Ok(Value::from_iter(
-            cfg.entries("pool")
-                .filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok())
-                .map(to_json),
-        )
-        .into());
+        return Ok(cfg
+            .entries("pool")
+            .filter(|pool| require(pool.get(field::ID), "Pool.Audit").is_ok())
+            .map(to_json)
+            .collect::<Value>()
+            .into());
     }
     if params.get("poolid").is_some_and(|id| id.contains('/')) {
         return Err(modelled::not_modelled_error(

@@ -186,7 +186,7 @@ fn change(request: &Request<'_>, id: &str, mut params: Params) -> ApiResult {
 
 fn verify(request: &Request<'_>, params: &Params) -> Result<(), ApiError> {
     let schema = SETTINGS.iter().map(|(param, _)| *param).chain([required("vmid", Kind::Format(vmid_error))]);
-    schema::verify(&Vec::from_iter(schema), params)?;
+    schema::verify(&schema.collect::<Vec<_>>(), params)?;
     let requested_settings = SETTINGS.iter().filter(|(param, _)| params.contains_key(param.name));
     requested_settings.into_iter().try_for_each(|(_, privilege)| {
         request.caller.require(request.host, &format!("/vms/{}", params["vmid"]), privilege)

@@ -53,7 +53,7 @@ pub fn list_nodes(host: &Host) -> ApiResult {
             Ok(fingerprint) => merged(node, json!({"ssl_fingerprint": fingerprint})),
             Err(_) => node,
         };
-    Ok(Value::from_iter(nodes(host).into_iter().map(with_fingerprint)).into())
+    Ok(nodes(host).into_iter().map(with_fingerprint).collect::<Value>().into())
 }
 
 /// `GET /nodes/NODE/qemu` and `lxc`.
@@ -62,10 +62,12 @@ pub fn list_guests(request: &Request<'_>, is_container: bool) -> ApiResult {
     let is_allowed =
         |guest: &&Guest| request.caller.require(host, &format!("/vms/{}", guest.id), "VM.Audit").is_ok();
     let node_guests = guests::local_guests(host, is_container);
-    Ok(Value::from_iter(
-        node_guests.iter().filter(is_allowed).map(|guest| state(guest, guests::is_running(host, guest.id))),
-    )
-    .into())
+    Ok(node_guests
+        .iter()
+        .filter(is_allowed)
+        .map(|guest| state(guest, guests::is_running(host, guest.id)))
+        .collect::<Value>()
+        .into())
 }
 
 /// Returns a guest's status as reported by the node that hosts it.

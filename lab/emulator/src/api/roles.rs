@@ -23,18 +23,16 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
                 .collect::<Vec<_>>()
                 .into_iter()
                 .chain(custom);
-            Ok(Value::from_iter(
-                roles.map(
-                    |(name, privs, special)| json!({"privs": privs, "roleid": name, "special": special}),
-                ),
-            )
-            .into())
+            Ok(roles
+                .map(|(name, privs, special)| json!({"privs": privs, "roleid": name, "special": special}))
+                .collect::<Value>()
+                .into())
         }
         ("GET", Some(id)) => {
             let privileges = cfg
                 .privileges_of_role(id)
                 .ok_or_else(|| ApiError::die(format!("role '{id}' does not exist\n")))?;
-            Ok(Value::from_iter(privileges.into_iter().map(|name| (name, 1))).into())
+            Ok(privileges.into_iter().map(|name| (name, 1)).collect::<Value>().into())
         }
         _ => change(request, id),
     }

@@ -167,7 +167,7 @@ pub fn options(host: &Host) -> ApiResult {
     let tags = guests.iter().filter_map(|(_, guest)| guest.value("tags")).flat_map(super::user_cfg::list);
     let mut map = Map::new();
     for (key, value) in [
-        ("allowed-tags", json!(std::collections::BTreeSet::from_iter(tags))),
+        ("allowed-tags", json!(tags.collect::<std::collections::BTreeSet<_>>())),
         ("description", json!("")),
         ("mac_prefix", json!("BC:24:11")),
     ] {

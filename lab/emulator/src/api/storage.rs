@@ -49,7 +49,7 @@ pub fn call(request: &Request<'_>, id: Option<&str>) -> ApiResult {
         });
         let matching =
             visible.filter(|storage| request.params.get("type").is_none_or(|kind| *kind == storage.kind));
-        return Ok(Value::from_iter(matching.map(|storage| to_json(host, storage))).into());
+        return Ok(matching.map(|storage| to_json(host, storage)).collect::<Value>().into());
     }
     let path = id
         .filter(|_| request.method == "GET")
@@ -123,7 +123,11 @@ fn add(host: &Host, id: &str, mut settings: Params) -> Result<String, ApiError> 
     }
     let lines = lines(&settings);
     let add = || {
-        ceph::add_storage(host, &format!("{kind}: {id}"), &Vec::from_iter(lines.iter().map(String::as_str)))
+        ceph::add_storage(
+            host,
+            &format!("{kind}: {id}"),
+            &lines.iter().map(String::as_str).collect::<Vec<_>>(),
+        )
     };
     activate().and_then(|()| add()).map_err(|error| error.with_prefix("create storage failed"))?;
     Ok(kind)

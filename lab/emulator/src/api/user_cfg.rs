@@ -107,7 +107,7 @@ impl UserCfg {
         let text = host.read_text(PATH).unwrap_or_default();
         let mut lines = Vec::new();
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
-            let line = Line::new(&Vec::from_iter(line.split(':')));
+            let line = Line::new(&line.split(':').collect::<Vec<_>>());
             match line.get(field::KIND) {
                 "acl" => lines.extend(line.list(field::ACL_SUBJECT).into_iter().flat_map(|subject| {
                     line.list(field::ACL_ROLE)
@@ -154,7 +154,10 @@ impl UserCfg {
                 let text: String = (0..*count).map(|index| format!("{}:", line.get(index))).collect();
                 Some((line.get(field::ID).to_owned(), text + "\n"))
             };
-            BTreeSet::from_iter(self.lines.iter().filter_map(render_line))
+            self.lines
+                .iter()
+                .filter_map(render_line)
+                .collect::<BTreeSet<_>>()
                 .into_iter()
                 .map(|(_, text)| text)
                 .collect::<String>()

@@ -37,7 +37,9 @@ pub fn call(request: &Request<'_>, rest: &[&str]) -> ApiResult {
             let visible = cfg
                 .entries("user")
                 .filter(|line| require_read_access().is_ok() || line.get(field::ID) == caller.user);
-            Ok(Value::from_iter(visible.map(|line| list_entry(&cfg, line, is_set(&request.params, "full"))))
+            Ok(visible
+                .map(|line| list_entry(&cfg, line, is_set(&request.params, "full")))
+                .collect::<Value>()
                 .into())
         }
         ("GET", [user]) => {

@@ -25,7 +25,7 @@ pub fn create(request: &Request<'_>) -> ApiResult {
 }
 
 pub fn run_create(host: &Host, params: &Params) -> Result<(), ApiError> {
-    let (name, devices) = (params["name"].as_str(), Vec::from_iter(params["devices"].split(',')));
+    let (name, devices) = (params["name"].as_str(), params["devices"].split(',').collect::<Vec<_>>());
     let ashift = format!("ashift={}", params.get("ashift").map_or("12", String::as_str));
     let mut create = vec!["/sbin/zpool", "create", "-o", &ashift, name];
     match params["raidlevel"].as_str() {

@@ -108,7 +108,7 @@ pub fn set(host: &Host, name: &str, settings: &[String]) -> Result<(), ApiError>
     with_cluster_lock(host, "file-storage_cfg", || {
         let text = host.read_text(PATH).unwrap_or_default();
         let (mut entries, lines) =
-            (sections(&text), Vec::from_iter(settings.iter().map(|line| format!("\t{line}"))));
+            (sections(&text), settings.iter().map(|line| format!("\t{line}")).collect::<Vec<_>>());
         for section in entries.iter_mut().filter(|section| name_of(section) == name) {
             section.splice(1.., lines.iter().map(String::as_str));
         }

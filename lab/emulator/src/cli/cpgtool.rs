@@ -16,6 +16,6 @@ pub fn run(host: &Host) -> Status {
         has_stopped: has_stopped && name == own_name,
     };
     let online = members.into_iter().filter(|member| member.is_online);
-    print(&listings::process_groups(&Vec::from_iter(online.map(entry))));
+    print(&listings::process_groups(&online.map(entry).collect::<Vec<_>>()));
     0
 }

@@ -67,7 +67,11 @@ fn run_subcommand(host: &Host, guest: &Guest, verb: &str, arguments: &[&str]) ->
                 line.strip_prefix('#')
                     .map_or_else(|| format!("{line}\n"), |text| format!("description: {text}\n"))
             };
-            Ok(std::collections::BTreeSet::from_iter(current_lines.map(format_line)).into_iter().collect())
+            Ok(current_lines
+                .map(format_line)
+                .collect::<std::collections::BTreeSet<_>>()
+                .into_iter()
+                .collect())
         }
         ("migrate", _) => {
             let target =

@@ -24,10 +24,14 @@ pub fn members(
     let Some((cluster_name, config_version)) = cluster else {
         return format!("{{\n\"nodename\": \"{nodename}\",\n\"version\": 0\n}}\n");
     };
-    let lines = Vec::from_iter(members.iter().map(|(name, Member { id, is_online, address })| {
-        let address = address.as_ref().map_or(String::new(), |address| format!(", \"ip\": \"{address}\""));
-        format!("  \"{name}\": {{ \"id\": {id}, \"online\": {}{address}}}", u8::from(*is_online))
-    }));
+    let lines: Vec<_> = members
+        .iter()
+        .map(|(name, Member { id, is_online, address })| {
+            let address =
+                address.as_ref().map_or(String::new(), |address| format!(", \"ip\": \"{address}\""));
+            format!("  \"{name}\": {{ \"id\": {id}, \"online\": {}{address}}}", u8::from(*is_online))
+        })
+        .collect();
     format!(
         "{{\n\"nodename\": \"{nodename}\",\n\"version\": {version},\n\"cluster\": {{ \"name\": \"{cluster_name}\", \
          \"version\": {config_version}, \"nodes\": {}, \"quorate\": {} }},\n\"nodelist\": {{\n{}\n  }}\n}}\n",
@@ -39,9 +43,11 @@ pub fn members(
 
 /// Returns `.vmlist` for these guests, each with the version of its file.
 pub fn guests<'a>(version: u64, guests: impl Iterator<Item = ((&'a str, &'a str, u32), u64)>) -> String {
-    let lines = Vec::from_iter(guests.map(|((node, kind, id), version)| {
-        format!("\"{id}\": {{ \"node\": \"{node}\", \"type\": \"{kind}\", \"version\": {version} }}")
-    }));
+    let lines: Vec<_> = guests
+        .map(|((node, kind, id), version)| {
+            format!("\"{id}\": {{ \"node\": \"{node}\", \"type\": \"{kind}\", \"version\": {version} }}")
+        })
+        .collect();
     let ids =
         if lines.is_empty() { String::new() } else { format!(",\n\"ids\": {{\n{}}}", lines.join(",\n")) };
     format!("{{\n\"version\": {version}{ids}\n\n}}\n")

@@ -126,7 +126,7 @@ fn members(cfs: &Cfs, state: &State) -> String {
 }
 
 fn guest_list(tree: &Tree, counters: &Counters) -> String {
-    let guests = Vec::from_iter(tree.guests());
+    let guests: Vec<_> = tree.guests().collect();
     let rows = guests.iter().map(|guest| ((guest.node.as_str(), guest.kind, guest.id), guest.version));
     listings::guests(counters.guest_list, rows)
 }

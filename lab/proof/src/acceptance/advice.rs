@@ -243,7 +243,7 @@ impl<'s, 'a> Advised<'s, 'a> {
 /// Runs the first command of the last report in `run`, which must belong to `problem` and contain `expected`.
 pub(super) fn take_step(ctx: &ScenarioContext<'_>, run: &Run, problem: &str, expected: &str) -> Result<()> {
     let report = run.output.rsplit("\nNODE  ").next().unwrap_or_default();
-    let lines = Vec::from_iter(report.lines());
+    let lines: Vec<_> = report.lines().collect();
     let index = lines.iter().position(|line| line.starts_with("    on ") && line.ends_with(", run:"));
     let index = index.with_context(|| format!("the report has no command: {report}"))?;
     let heading = lines[..index].iter().rfind(|line| !line.starts_with(' ')).copied().unwrap_or_default();
@@ -264,10 +264,10 @@ pub(super) fn take_step(ctx: &ScenarioContext<'_>, run: &Run, problem: &str, exp
     }
     // Single quotes are the only shell syntax in these commands.
     let words = command.split('\'').enumerate().flat_map(|(index, part)| match index % 2 {
-        0 => Vec::from_iter(part.split_whitespace()),
+        0 => part.split_whitespace().collect::<Vec<_>>(),
         _ => vec![part],
     });
-    let words = Vec::from_iter(words);
+    let words: Vec<_> = words.collect();
     let ["ansible-playbook", "-i", inventory, playbook, args @ ..] = &words[..] else {
         bail!("cannot run {command}")
     };

@@ -100,7 +100,8 @@ fn assert_metrics(ctx: &ScenarioContext<'_>, host: Node) -> Result<()> {
     let api = "curl --silent http://127.0.0.1:9090/api/v1";
     ctx.wait_until(host, &format!("{api}/label/__name__/values | grep -q ceph_osd_numpg"))?;
     let exported = ctx.sh(host, &format!("{api}/label/__name__/values"))?;
-    let missing = Vec::from_iter(names.into_iter().filter(|name| !exported.contains(&format!("\"{name}\""))));
+    let missing: Vec<_> =
+        names.into_iter().filter(|name| !exported.contains(&format!("\"{name}\""))).collect();
     // The first is a label rather than a metric, and the second only appears after Ceph's first warning.
     ensure_eq("metrics that Ceph does not export", &vec!["ceph_daemon", "ceph_health_detail"], &missing)?;
     ctx.wait_until(host, &format!("{api}/alerts >/tmp/alerts && ! grep '\"alertname\":\"Ceph' /tmp/alerts"))

@@ -331,7 +331,7 @@ fn quorum_lost(ctx: &ScenarioContext<'_>) -> Result<()> {
 /// Waits until these nodes have powered themselves off.
 pub(super) fn await_off(nodes: &[Node]) -> Result<()> {
     wait::until("the nodes are powered off", || {
-        let running = Vec::from_iter(Lab::running()?.into_iter().filter(|node| nodes.contains(node)));
+        let running: Vec<_> = Lab::running()?.into_iter().filter(|node| nodes.contains(node)).collect();
         Ok(if running.is_empty() { Ok(()) } else { Err(format!("still running: {running:?}")) })
     })
 }

@@ -524,13 +524,13 @@ mod tests {
         let page = fs::read_to_string(root().join("docs/tested.md")).unwrap();
         let table = page.split("\n\n").find(|block| block.starts_with("| Playbook |")).unwrap();
         let first_cells = table.lines().map(|row| row.split('|').nth(1).unwrap());
-        let mut listed = Vec::from_iter(first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+        let mut listed: Vec<_> = first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
         listed.sort_unstable();
         let files = fs::read_dir(root().join("playbooks")).unwrap().map(|entry| entry.unwrap().file_name());
         let playbooks: BTreeSet<String> =
             files.filter_map(|name| Some(name.to_str()?.strip_suffix(".yml")?.to_owned())).collect();
         // The other playbooks import `nodes`.
-        assert_eq!(listed, Vec::from_iter(playbooks.iter().filter(|name| *name != "nodes")));
+        assert_eq!(listed, playbooks.iter().filter(|name| *name != "nodes").collect::<Vec<_>>());
     }
 
     #[test]

@@ -170,7 +170,7 @@ pub(super) fn public_examples(ctx: &ScenarioContext<'_>) -> Result<BTreeMap<Stri
     };
     let mut listing = doc(&["--list", "sddc.pve"])?;
     listing.retain(|_, summary| !summary.as_str().is_some_and(|text| text.starts_with("Internal: ")));
-    let docs = doc(&Vec::from_iter(listing.keys().map(String::as_str)))?;
+    let docs = doc(&listing.keys().map(String::as_str).collect::<Vec<_>>())?;
     let text = |doc: &Value| doc["examples"].as_str().unwrap_or_default().to_owned();
     Ok(docs.iter().map(|(name, doc)| (name.replace("sddc.pve.", ""), text(doc))).collect())
 }
@@ -210,8 +210,8 @@ impl Examples<'_> {
             _ => {}
         }
         let is_playbook = text.contains("\n  tasks:\n");
-        let tasks =
-            String::from_iter(text.lines().filter(|line| *line != "---").map(|line| format!("    {line}\n")));
+        let tasks: String =
+            text.lines().filter(|line| *line != "---").map(|line| format!("    {line}\n")).collect();
         let play = format!("- hosts: proxmox_nodes\n  gather_facts: false\n{header}  tasks:\n{tasks}");
         let playbook = ctx.dir().join(format!("{module}.yml"));
         fs::write(&playbook, if is_playbook { text } else { play })?;

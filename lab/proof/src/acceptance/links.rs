@@ -165,7 +165,7 @@ impl<'s, 'a> InventoriedCluster<'s, 'a> {
                 format!("{number} {} connected connected", node.address(LINKS[*network]))
             };
             let command = r"corosync-cfgtool -s | awk '/^LINK/ {print $3} /addr/ {print $3} /connected/ {print $NF}' | xargs";
-            let expected = Vec::from_iter(links.iter().map(link)).join(" ");
+            let expected = links.iter().map(link).collect::<Vec<_>>().join(" ");
             ensure_eq(&format!("links of {node}"), &expected.as_str(), &self.ctx.sh(*node, command)?.trim())?;
         }
         Ok(())

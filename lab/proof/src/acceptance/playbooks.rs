@@ -178,7 +178,7 @@ mod tests {
         {
             covered.insert(IMPORTED.to_owned());
         }
-        let missing = Vec::from_iter(playbooks.difference(&covered));
+        let missing: Vec<_> = playbooks.difference(&covered).collect();
         assert!(missing.is_empty(), "no stage runs {missing:?}: add one in {}", file!());
     }
 }

@@ -82,7 +82,7 @@ fn with_disks(ctx: &ScenarioContext<'_>) -> Result<()> {
 fn run_in_lab(ctx: &ScenarioContext<'_>, nodes: &[Node], steps: &[&str]) -> Result<()> {
     let destinations = nodes.iter().map(|node| format!(" root@{}", node.address(LINKS[0])));
     let key = ctx.project.lab().join("id_ed25519");
-    let ssh_args = format!("-oIdentityFile={}{}", key.display(), String::from_iter(destinations));
+    let ssh_args = format!("-oIdentityFile={}{}", key.display(), destinations.collect::<String>());
     Test::run_all(ctx, &ssh_args, nodes, steps)?;
     ctx.lab.down(false)
 }
@@ -190,7 +190,7 @@ impl<'a> Test<'a> {
             "ceph" => {
                 let names = self.cluster.members.iter().map(|member| &member.name);
                 let disks = self.lab_nodes.iter().map(|node| [ceph::disk(*node, 1)]);
-                json!({"pve_ceph_osds": Value::from_iter(names.zip(disks))})
+                json!({"pve_ceph_osds": names.zip(disks).collect::<Value>()})
             }
             "token" => json!({"pve_token": "issue", "pve_token_node": third}),
             "qdevice" => {

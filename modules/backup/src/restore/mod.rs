@@ -96,7 +96,8 @@ pub fn files_to_restore(archive: &Archive, lost_nodes: &[&String]) -> (Files, Ve
     warnings.extend(restored::hold_back(&mut files));
     let orphaned =
         archive.guests().into_iter().filter(|(_, guest)| lost_nodes.iter().any(|name| *name == guest.node));
-    warnings.extend(restored::ignore_resources(&mut files, &Vec::from_iter(orphaned.map(|(vmid, _)| vmid))));
+    warnings
+        .extend(restored::ignore_resources(&mut files, &orphaned.map(|(vmid, _)| vmid).collect::<Vec<_>>()));
     (files, warnings)
 }
 

@@ -96,9 +96,8 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
             online: [request.own_name.to_owned()].into(),
             ..MembershipState::from_conf(&conf)
         };
-        let other_nodes = Vec::from_iter(
-            conf.nodes().into_iter().map(|node| node.name).filter(|name| name != request.own_name),
-        );
+        let other_nodes: Vec<_> =
+            conf.nodes().into_iter().map(|node| node.name).filter(|name| name != request.own_name).collect();
         problems.extend(reinstate::quorum_problem(
             &MembershipState { is_quorate: first_node_only.can_establish_quorum(), ..first_node_only },
             &other_nodes,
@@ -109,9 +108,8 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
         return Err(problems);
     }
     warnings.extend(not_restored_warnings(archive, &archived_conf, request.lost_nodes));
-    let used_addresses = BTreeSet::from_iter(
-        all_facts().flat_map(|facts| &facts.addresses).map(|assigned| assigned.address.as_str()),
-    );
+    let used_addresses: BTreeSet<_> =
+        all_facts().flat_map(|facts| &facts.addresses).map(|assigned| assigned.address.as_str()).collect();
     let unused = archived_conf
         .addresses()
         .into_iter()

@@ -43,9 +43,11 @@ fn backup_archives_all_persistent_files_and_leaves_the_node_unchanged() {
     assert_eq!(archive.text("nodes/pve2/etc/hostname"), "pve\n");
     assert_eq!(archive.file("etc/corosync/authkey"), Some(&[7; 256][..]));
     let transient = ["/.", "_status", "tmp", "lock"];
-    let unexpected = Vec::from_iter(
-        archive.entries.keys().filter(|path| transient.iter().any(|fragment| path.contains(fragment))),
-    );
+    let unexpected: Vec<_> = archive
+        .entries
+        .keys()
+        .filter(|path| transient.iter().any(|fragment| path.contains(fragment)))
+        .collect();
     assert!(unexpected.is_empty(), "{unexpected:?}");
 }
 

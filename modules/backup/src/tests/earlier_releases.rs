@@ -12,13 +12,16 @@ use super::*;
 fn restore_stored(text: &str) -> (Fake, Map<String, Value>) {
     let archive = Archive::open(text.as_bytes(), &"correct-horse-battery".into()).unwrap();
     let members = archive.conf().unwrap().nodes();
-    let mut fakes = Vec::from_iter(members.iter().map(|member| {
-        let fake = fake::fixtures::fresh_node(&member.name, &member.links[&0]);
-        let first_address = fake.machine().addresses[0].clone();
-        fake.machine().addresses.push(Address { address: member.links[&1].clone(), ..first_address });
-        fake
-    }));
-    let nodes = Vec::from_iter(fakes.iter().map(inventory_entry));
+    let mut fakes: Vec<_> = members
+        .iter()
+        .map(|member| {
+            let fake = fake::fixtures::fresh_node(&member.name, &member.links[&0]);
+            let first_address = fake.machine().addresses[0].clone();
+            fake.machine().addresses.push(Address { address: member.links[&1].clone(), ..first_address });
+            fake
+        })
+        .collect();
+    let nodes: Vec<_> = fakes.iter().map(inventory_entry).collect();
     let fake = fakes.remove(0);
     // Decrypting the stored file takes seconds, so the module gets the same content with the tests' low work factor.
     let text = archive.to_encrypted(&password()).unwrap();

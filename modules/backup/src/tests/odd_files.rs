@@ -57,7 +57,7 @@ fn each_odd_file_is_archived_or_recorded_and_the_others_are_kept() {
     let member = read(root.path(), |_| false);
 
     assert_eq!(
-        Vec::from_iter(member.files.iter().map(|(path, bytes)| (path.as_str(), &bytes[..]))),
+        member.files.iter().map(|(path, bytes)| (path.as_str(), &bytes[..])).collect::<Vec<_>>(),
         [
             ("/etc/modprobe.d/linked", &b"auto lo\n"[..]),
             ("/etc/modprobe.d/n\\xe4me\n", b"latin"),
@@ -86,8 +86,8 @@ fn links_are_not_followed_if_that_hangs() {
     let root = root();
     symlink("../network/interfaces", root.path().join("etc/modprobe.d/linked")).unwrap();
     let member = read(root.path(), |command| command.starts_with("find -L"));
-    assert_eq!(Vec::from_iter(member.files.keys()), ["/etc/network/interfaces"]);
-    assert_eq!(Vec::from_iter(member.omitted.keys()), ["/etc/modprobe.d/linked"]);
+    assert_eq!(member.files.keys().collect::<Vec<_>>(), ["/etc/network/interfaces"]);
+    assert_eq!(member.omitted.keys().collect::<Vec<_>>(), ["/etc/modprobe.d/linked"]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn largest_files_are_left_out_of_a_member_that_has_too_much() {
         fs::write(root.path().join(format!("etc/modprobe.d/{number}")), vec![0; (250 + number) << 10])
             .unwrap();
     }
-    assert_eq!(Vec::from_iter(read(root.path(), |_| false).omitted.keys()), ["/etc/modprobe.d/4"]);
+    assert_eq!(read(root.path(), |_| false).omitted.keys().collect::<Vec<_>>(), ["/etc/modprobe.d/4"]);
 }
 
 #[test]

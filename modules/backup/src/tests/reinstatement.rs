@@ -19,7 +19,7 @@ fn planned_joins(
     fake.machine().online = Some(online.iter().map(|name| (*name).to_owned()).collect());
     fake.machine().start("pve-cluster.service");
     let (member_nodes, names) =
-        (desired_nodes(&[&fake]), Vec::from_iter(names.iter().map(|name| (*name).to_owned())));
+        (desired_nodes(&[&fake]), names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
     let request = Request { nodes: &desired_nodes(nodes), names: &names, forks };
     let planned = plan(member_nodes[0].facts().unwrap(), &BTreeSet::from(["pve5".to_owned()]), &request);
     planned
@@ -183,7 +183,8 @@ fn failback_is_disabled_until_the_preferred_node_is_started() {
             is_postponed
         );
     }
-    let changes = Vec::from_iter(fake.calls().into_iter().filter(|line| line.starts_with("ha-manager set")));
+    let changes: Vec<_> =
+        fake.calls().into_iter().filter(|line| line.starts_with("ha-manager set")).collect();
     assert_eq!(changes, ["ha-manager set vm:102 --failback 0", "ha-manager set vm:102 --delete failback"]);
 }
 

@@ -82,7 +82,7 @@ fn links(file: &Interfaces) -> Value {
             addresses.map(|address| json!({"local": address.addr(), "prefixlen": address.prefix_len()}));
         json!({
             "ifname": name, "link_type": "ether", "address": format!("52:54:00:00:00:{index:02}"), "flags": ["UP"],
-            "mtu": interface.mtu().unwrap_or(1500), "master": file.master(name), "addr_info": Value::from_iter(addresses),
+            "mtu": interface.mtu().unwrap_or(1500), "master": file.master(name), "addr_info": addresses.collect::<Value>(),
             "linkinfo": {"info_kind": kind, "info_data": {"mode": interface.settings.get("bond-mode")}},
         })
     };

@@ -40,8 +40,8 @@ pub fn output(name: &str, text: &str) -> String {
 /// Makes each member list the datasets of a recorded state. The first is the node itself.
 pub fn replay_datasets(fake: &Fake, members: &[(&'static str, &str)]) {
     answer_properties(fake, &[]);
-    let listings =
-        Vec::from_iter(members.iter().map(|(member, name)| (format!("={member} "), datasets(name))));
+    let listings: Vec<_> =
+        members.iter().map(|(member, name)| (format!("={member} "), datasets(name))).collect();
     fake.on(move |_, cmd| {
         let line = Some(cmd.line()).filter(|line| line.contains("volume,snapshot"))?;
         let (_, text) = listings.iter().find(|(alias, _)| cmd.program == "zfs" || line.contains(alias))?;

@@ -174,7 +174,7 @@ pub fn warning_lines(checks: &[Finding]) -> Vec<String> {
 
 /// Returns one line for each warning. Ignored failures are left out, because the user has accepted them.
 pub fn unaccepted_warning_lines(checks: &[Finding]) -> Vec<String> {
-    warning_lines(&Vec::from_iter(checks.iter().filter(|check| check.status != Status::Ignored).cloned()))
+    warning_lines(&checks.iter().filter(|check| check.status != Status::Ignored).cloned().collect::<Vec<_>>())
 }
 
 #[cfg(test)]

@@ -517,7 +517,7 @@ mod tests {
         let config =
             container("rootfs: tank:subvol-100-disk-0\n\n[pve:pending]\nmp0: tank:subvol-100-disk-1,mp=/b\n");
         assert_eq!(
-            Vec::from_iter(config.inactive_volumes.iter().map(|volume| volume.section)),
+            config.inactive_volumes.iter().map(|volume| volume.section).collect::<Vec<_>>(),
             [ConfigSection::Pending]
         );
     }
@@ -711,7 +711,10 @@ mod tests {
         let config = vm(
             "ide0: local:iso/cloudinit-seed.iso,media=cdrom\nide2: nas:1/vm-1-cloudinit.qcow2,media=cdrom\n",
         );
-        assert_eq!(Vec::from_iter(config.volumes.iter().map(|volume| volume.is_regenerated)), [false, true]);
+        assert_eq!(
+            config.volumes.iter().map(|volume| volume.is_regenerated).collect::<Vec<_>>(),
+            [false, true]
+        );
     }
 
     #[test]
@@ -721,7 +724,7 @@ mod tests {
              a:c,size=1.5G\nserial0: socket\nsmbios1: uuid=1\nstartup: 2,down=600\nwarp0: 9\n",
         );
         assert_eq!(config.snippets, ["local:snippets/a.yml", "nas:snippets/b.yml"]);
-        assert_eq!(Vec::from_iter(config.volumes.iter().map(|volume| volume.size)), [1, 1536]);
+        assert_eq!(config.volumes.iter().map(|volume| volume.size).collect::<Vec<_>>(), [1, 1536]);
         assert_eq!((config.startup.sort_key(7), config.startup.down), ((2, 7), Some(600)));
         assert_eq!(config.unknown_keys, ["warp0"]);
     }

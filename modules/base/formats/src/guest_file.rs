@@ -157,7 +157,9 @@ impl Part {
         };
         let mut seen = BTreeSet::new();
         let accepted = self.all_settings().rev().filter(|(key, value)| is_accepted(key, value));
-        Vec::from_iter(accepted.filter(|(key, _)| key.starts_with("lxc.") || seen.insert(*key)))
+        accepted
+            .filter(|(key, _)| key.starts_with("lxc.") || seen.insert(*key))
+            .collect::<Vec<_>>()
             .into_iter()
             .rev()
     }

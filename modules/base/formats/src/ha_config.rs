@@ -228,7 +228,11 @@ impl<'r> RuleIndex<'r> {
             .iter()
             .flat_map(|sid| self.for_resource(sid))
             .filter(|rule| rule.kind == "node-affinity");
-        BTreeMap::from_iter(matching.map(|rule| (std::ptr::from_ref(rule), rule))).into_values().collect()
+        matching
+            .map(|rule| (std::ptr::from_ref(rule), rule))
+            .collect::<BTreeMap<_, _>>()
+            .into_values()
+            .collect()
     }
 
     /// Returns whether the strict rules allow the resource, and every resource colocated with it, to run on `node`.

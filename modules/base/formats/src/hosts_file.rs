@@ -76,7 +76,7 @@ fn strip_comment(line: &str) -> &str {
 /// which corosync or a storage relies on.
 fn moves<'a>(text: &str, local_node: &str, nodes: &'a [NodeEntry]) -> Vec<(&'a NodeEntry, String)> {
     let from_block = text.lines().skip_while(|line| !is_block_marker(line, "BEGIN"));
-    let block = Vec::from_iter(from_block.take_while(|line| !is_block_marker(line, "END"))).join("\n");
+    let block = from_block.take_while(|line| !is_block_marker(line, "END")).collect::<Vec<_>>().join("\n");
     let mut moves = Vec::new();
     for node in nodes {
         let listed = addresses(if node.name == local_node { text } else { &block }, &node.name);

@@ -29,7 +29,7 @@ pub(crate) fn edit_separated(
         kept.extend(change(item).map(|item| (item, &after[..after.len() - rest.len()])));
     }
     let Some((last, _)) = kept.pop() else { return String::new() };
-    let others = String::from_iter(kept.into_iter().map(|(item, separator)| item + separator));
+    let others: String = kept.into_iter().map(|(item, separator)| item + separator).collect();
     [leading, &others, &last, trailing].concat()
 }
 

@@ -17,7 +17,7 @@ pub fn value<'t>(text: &'t str, key: &str) -> Option<&'t str> {
 
 /// Replaces the value of a setting with the result of `change`, and keeps all other text. `None` removes the setting.
 pub fn edit(text: &str, key: &str, change: impl FnMut(&str) -> Option<String>) -> String {
-    let mut lines = Vec::from_iter(text.split_inclusive('\n').map(|line| Line::parse(line, setting)));
+    let mut lines: Vec<_> = text.split_inclusive('\n').map(|line| Line::parse(line, setting)).collect();
     setting_line::edit(&mut lines, key, change);
     lines.into_iter().map(|line| line.text).collect()
 }

@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn cpu_type_requires_its_flags_or_its_vendor() {
-        let westmere = Vec::from_iter(format!("GenuineIntel aes {V2}").split(' ').map(str::to_owned));
+        let westmere: Vec<_> = format!("GenuineIntel aes {V2}").split(' ').map(str::to_owned).collect();
         for model in ["kvm64", "x86-64-v2-AES", "Westmere", "custom-mine", "host"] {
             assert_eq!(missing_for_cpu_type(model, &westmere), None, "{model}");
         }

@@ -50,7 +50,8 @@ pub fn jobs(bytes: &[u8]) -> Vec<Job> {
         })
     };
     let file = SectionFile::from_bytes(Dialect::Replication, bytes);
-    let mut jobs = Vec::from_iter(file.sections().filter(|section| section.kind == "local").filter_map(job));
+    let mut jobs: Vec<_> =
+        file.sections().filter(|section| section.kind == "local").filter_map(job).collect();
     // Of several jobs with the same guest and target, Proxmox VE keeps the one whose ID sorts first.
     let mut first_ids = BTreeMap::new();
     for job in &jobs {

@@ -210,8 +210,8 @@ impl SectionFile {
     /// Removes the sections that `is_kept` rejects, each with the empty line after it. Earlier sections with the same ID
     /// are removed too, because they would take effect.
     pub fn retain(&mut self, mut is_kept: impl FnMut(&Section) -> bool) {
-        let removed =
-            BTreeSet::from_iter(self.sections().filter(|section| !is_kept(section)).map(Section::identity));
+        let removed: BTreeSet<_> =
+            self.sections().filter(|section| !is_kept(section)).map(Section::identity).collect();
         let mut follows_removed = false;
         self.blocks.retain(|block| {
             let is_removed = block.section().is_some_and(|section| removed.contains(&section.identity()));
@@ -257,7 +257,7 @@ impl SectionFile {
     fn in_effect(&self) -> Vec<bool> {
         let mut seen = BTreeSet::new();
         let is_new = |block: &Block| block.section().is_some_and(|section| seen.insert(section.identity()));
-        let mut flags = Vec::from_iter(self.blocks.iter().rev().map(is_new));
+        let mut flags: Vec<_> = self.blocks.iter().rev().map(is_new).collect();
         flags.reverse();
         flags
     }
@@ -285,7 +285,7 @@ impl Section {
     pub fn to_map(&self) -> BTreeMap<String, String> {
         let entry = |(key, _): (&str, &str)| {
             let is_array = self.dialect == Dialect::Strict || ARRAY_KEYS.contains(&key);
-            let values = Vec::from_iter(self.values(key).take(if is_array { usize::MAX } else { 1 }));
+            let values: Vec<_> = self.values(key).take(if is_array { usize::MAX } else { 1 }).collect();
             (key.to_owned(), if values.is_empty() { "1".to_owned() } else { values.join("\n") })
         };
         self.settings().map(entry).collect()

@@ -82,8 +82,8 @@ pub fn without(text: &str, ids: &[String]) -> String {
 impl Storages {
     /// Parses the file. The storage `local` always exists, on every node and with the same path.
     pub fn parse(text: &str) -> Self {
-        let mut storages =
-            Vec::from_iter(SectionFile::parse(Dialect::Storage, text).into_sections().map(Storage));
+        let mut storages: Vec<_> =
+            SectionFile::parse(Dialect::Storage, text).into_sections().map(Storage).collect();
         storages.retain(|storage| {
             storage.id != "local" || (storage.kind == "dir" && storage.value("path") == Some(LOCAL_PATH))
         });
@@ -265,7 +265,7 @@ impl Storage {
         let is_name =
             |item: &&str| item.chars().all(|character| character.is_ascii_alphanumeric() || character == '-');
         self.values(key)
-            .map(|value| Vec::from_iter(list::items(value)))
+            .map(|value| list::items(value).collect::<Vec<_>>())
             .find(|items| items.iter().all(is_name))
     }
 }
@@ -297,9 +297,10 @@ impl LocalCeph<'_> {
     }
 
     fn of_type<'s>(&self, storages: &'s Storages, types: &[&str]) -> impl Iterator<Item = &'s Storage> {
-        let local_monitors = Vec::from_iter(self.monitors.iter().filter_map(|entry| monitor_address(entry)));
+        let local_monitors: Vec<_> =
+            self.monitors.iter().filter_map(|entry| monitor_address(entry)).collect();
         storages.iter().filter(move |storage| {
-            let hosts = Vec::from_iter(storage.list("monhost").into_iter().filter_map(monitor_address));
+            let hosts: Vec<_> = storage.list("monhost").into_iter().filter_map(monitor_address).collect();
             types.contains(&&*storage.kind)
                 && (hosts.is_empty() || hosts.iter().any(|host| local_monitors.contains(host)))
         })

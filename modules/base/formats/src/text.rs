@@ -179,8 +179,8 @@ mod tests {
 
     #[test]
     fn addresses_keep_their_prefix_length() {
-        let found =
-            Vec::from_iter(addresses("10.0.0.0/8 x 10.0.0.1/ fd00::/64 1.2.3").iter().map(IpNet::to_string));
+        let found: Vec<_> =
+            addresses("10.0.0.0/8 x 10.0.0.1/ fd00::/64 1.2.3").iter().map(IpNet::to_string).collect();
         assert_eq!(found, ["10.0.0.0/8", "10.0.0.1/32", "fd00::/64"]);
     }
 

@@ -54,7 +54,7 @@ pub struct Grant {
 impl UserConfig {
     /// Parses user.cfg. Like Proxmox VE, it ignores lines of other types.
     pub fn parse(text: &str) -> Self {
-        let split_list = |text: &str| BTreeSet::from_iter(crate::list::items(text).map(str::to_owned));
+        let split_list = |text: &str| crate::list::items(text).map(str::to_owned).collect::<BTreeSet<_>>();
         let mut config = Self::default();
         for line in text.lines() {
             let fields: Vec<&str> = line.split(':').map(str::trim).collect();

@@ -23,7 +23,8 @@ impl Node {
         let (next_index, results) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
         self.host.run_workers(items.len().min(max_threads), &|| {
             let indices = iter::repeat_with(|| next_index.fetch_add(1, Ordering::Relaxed));
-            let finished = Vec::from_iter(indices.map_while(|index| Some((index, work(items.get(index)?)))));
+            let finished: Vec<_> =
+                indices.map_while(|index| Some((index, work(items.get(index)?)))).collect();
             results.lock().unwrap_or_else(PoisonError::into_inner).extend(finished);
         });
         let mut results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -59,7 +60,7 @@ pub(super) fn run_workers(threads: usize, worker: &(dyn Fn() + Sync)) {
     thread::scope(|scope| {
         // If the system runs out of threads, the threads already started do all the work.
         let spawned = (1..threads).map_while(|_| thread::Builder::new().spawn_scoped(scope, worker).ok());
-        let handles = Vec::from_iter(spawned);
+        let handles: Vec<_> = spawned.collect();
         worker();
         for handle in handles {
             handle.join().unwrap_or_else(|panic| panic::resume_unwind(panic));
@@ -87,7 +88,7 @@ mod tests {
 
     #[test]
     fn parallel_map_uses_the_given_thread_count_and_keeps_the_order() {
-        let (items, barrier) = (Vec::from_iter(0..400), Barrier::new(4));
+        let (items, barrier) = ((0..400).collect::<Vec<_>>(), Barrier::new(4));
         let results = Node::real().parallel_map(&items, 4, |number| {
             barrier.wait();
             (*number, thread::current().id())

@@ -41,7 +41,7 @@ pub fn ensure_known_nodes(
         unknown.is_empty(),
         "{variable} lists {}, but there is no such node: the nodes are {}",
         Vec::from_iter(unknown).join(", "),
-        Vec::from_iter(nodes.iter().map(|(name, _)| *name)).join(", ")
+        nodes.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
     );
     Ok(())
 }

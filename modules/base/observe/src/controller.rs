@@ -40,7 +40,7 @@ impl Controller {
         let has_same_name = next_field_equals("/proc/sys/kernel/hostname")?;
         // The reboot of a node that is itself a container, as in the lab, does not affect others on the same kernel.
         let is_this_node = shares_kernel && (has_same_name || !node.exists("/run/systemd/container"));
-        let mut addresses = Vec::from_iter(fields.map(str::to_lowercase));
+        let mut addresses: Vec<_> = fields.map(str::to_lowercase).collect();
         if let Some(client) = ssh_connection.split_whitespace().next() {
             addresses.push(client.to_lowercase());
             // See proc(5), `net/arp`.

@@ -123,7 +123,7 @@ pub fn incoming(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
     let pids = node.list("/proc")?.into_iter().filter(|name| name.parse::<u32>().is_ok());
     // A process may exit while the list is being read.
     let commands = pids.filter_map(|pid| node.read(&format!("/proc/{pid}/cmdline")).ok().flatten());
-    let imports = Vec::from_iter(commands.filter(|command| command.contains("pvesm\0import\0")));
+    let imports: Vec<_> = commands.filter(|command| command.contains("pvesm\0import\0")).collect();
     jobs.retain(|job| imports.iter().any(|command| command.contains(&format!("\0__replicate_{}_", job.id))));
     Ok(jobs.into_iter().map(|job| job.id).collect())
 }

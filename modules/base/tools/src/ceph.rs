@@ -155,7 +155,7 @@ pub fn unavailable_reason(node: &Node) -> anyhow::Result<Option<String>> {
     let pg_stat = query(node, &["pg", "stat"])?;
     let states = pg_stat["pg_summary"]["num_pg_by_state"].as_array().into_iter().flatten();
     let is_served = |state: &&Value| {
-        let flags = Vec::from_iter(state["name"].as_str().unwrap_or_default().split('+'));
+        let flags: Vec<_> = state["name"].as_str().unwrap_or_default().split('+').collect();
         flags.contains(&"active") && !flags.contains(&"stale")
     };
     let count: u64 = states.filter(|state| !is_served(state)).filter_map(|state| state["num"].as_u64()).sum();

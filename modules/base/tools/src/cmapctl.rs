@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn addresses_are_reported_by_node_name_and_link() {
         let addresses = parse_addresses(&golden::stdout("12-three-nodes/pve1/cmapctl-nodelist"));
-        assert_eq!(Vec::from_iter(addresses.keys()), ["pve1", "pve2", "pve3"]);
+        assert_eq!(addresses.keys().collect::<Vec<_>>(), ["pve1", "pve2", "pve3"]);
         assert_eq!(addresses["pve3"], [(0, "10.88.0.13".to_owned())].into());
     }
 

@@ -444,7 +444,10 @@ pub fn candidates(name: &str, disks: &[Disk]) -> Vec<String> {
         let reason = match disk.osds.as_slice() {
             [] => disk.problem.clone().unwrap_or_default(),
             osds => {
-                format!("it holds {}", Vec::from_iter(osds.iter().map(|id| format!("osd.{id}"))).join(", "))
+                format!(
+                    "it holds {}",
+                    osds.iter().map(|id| format!("osd.{id}")).collect::<Vec<_>>().join(", ")
+                )
             }
         };
         lines.push(format!("    # unusable: {} ({}): {reason}", disk.path, format_size(disk.size)));

@@ -138,10 +138,12 @@ mod tests {
         fake.answer("ip -json address", 0, ip_output);
         fake.write(keepalived::CONF, "    10.0.0.9/32 label sddc:api\n");
         let results = [addresses, possible_addresses].map(|query| {
-            Vec::from_iter(
-                query(&fake.node(), Duration::ZERO).unwrap().into_iter().map(|entry| entry.address),
-            )
-            .join(" ")
+            query(&fake.node(), Duration::ZERO)
+                .unwrap()
+                .into_iter()
+                .map(|entry| entry.address)
+                .collect::<Vec<_>>()
+                .join(" ")
         });
         assert_eq!(results, ["10.0.0.1", "10.0.0.1 10.0.0.9"]);
     }

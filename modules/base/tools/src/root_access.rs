@@ -51,7 +51,7 @@ pub fn key_files(node: &Node, sources: &[String]) -> anyhow::Result<KeyFiles> {
     let mut patterns =
         BTreeSet::from([SHARED, sshd::AUTHORIZED_KEYS, sshd::OWN_KEYS, PENDING_MERGE].map(str::to_owned));
     let own_address = sshd::own_address(node);
-    for source in BTreeSet::from_iter(sources.iter().chain([&own_address])) {
+    for source in sources.iter().chain([&own_address]).collect::<BTreeSet<_>>() {
         match sshd::settings(node, source, &own_address) {
             Ok(Some(settings)) => {
                 patterns.extend(settings.root_key_files());
@@ -99,13 +99,13 @@ impl KeyFiles {
     /// Lists the files that authorise one of these keys, without changing them.
     pub fn authorising(&self, node: &Node, keys: &[String]) -> anyhow::Result<Vec<String>> {
         let entries = self.entries(node)?.into_iter().filter(|entry| keys.contains(&entry.key));
-        Ok(Vec::from_iter(BTreeSet::from_iter(entries.map(|entry| entry.path))))
+        Ok(Vec::from_iter(entries.map(|entry| entry.path).collect::<BTreeSet<_>>()))
     }
 
     /// Lists the keys that have the comment `root@NAME` in one of these files.
     pub fn keys_of_node(&self, node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
         let entries = self.entries(node)?.into_iter().filter(|entry| entry.host() == Some(name));
-        Ok(Vec::from_iter(BTreeSet::from_iter(entries.map(|entry| entry.key))))
+        Ok(Vec::from_iter(entries.map(|entry| entry.key).collect::<BTreeSet<_>>()))
     }
 }
 
@@ -218,7 +218,7 @@ fn read(node: &Node, path: &str) -> anyhow::Result<Vec<u8>> {
 /// Expands the tokens in an `AuthorizedKeysFile` value for root, and makes the path absolute (sshd_config(5), TOKENS).
 pub(crate) fn expand_tokens(file: &str) -> String {
     let expand = |part: &str| part.replace("%h", "/root").replace("%u", "root").replace("%U", "0");
-    let path = Vec::from_iter(file.split("%%").map(expand)).join("%");
+    let path = file.split("%%").map(expand).collect::<Vec<_>>().join("%");
     if path.starts_with('/') { path } else { format!("/root/{path}") }
 }
 
@@ -256,7 +256,7 @@ fn wildcard(component: &str) -> Option<regex::Regex> {
         '[' | ']' | '^' | '-' => character.to_string(),
         _ => regex::escape(&character.to_string()),
     });
-    regex::Regex::new(&format!("^{}$", String::from_iter(translated))).ok()
+    regex::Regex::new(&format!("^{}$", translated.collect::<String>())).ok()
 }
 
 /// Resolves symbolic links, so that rewriting the file does not replace a link. Absolute targets are interpreted

@@ -134,7 +134,7 @@ mod tests {
         fake.machine().begin_task(9, "qmrestore", "101");
         fake.machine().end_task(9);
         let tasks = running(&fake.node()).unwrap();
-        assert_eq!(Vec::from_iter(tasks.iter().map(Task::to_string)), ["the backup of guest 100"]);
+        assert_eq!(tasks.iter().map(Task::to_string).collect::<Vec<_>>(), ["the backup of guest 100"]);
         assert_eq!(tasks[0].last_line(&fake.node()).unwrap(), "41% of 8 GiB");
         assert!(tasks[0].may_hold_lock(100) && !tasks[0].may_hold_lock(101));
     }
@@ -146,7 +146,7 @@ mod tests {
         for (pid, (task_type, id)) in (7..).zip(types) {
             fake.machine().begin_task(pid, task_type, id);
         }
-        let mut tasks = Vec::from_iter(running(&fake.node()).unwrap().iter().map(Task::to_string));
+        let mut tasks: Vec<_> = running(&fake.node()).unwrap().iter().map(Task::to_string).collect();
         tasks.sort();
         assert_eq!(
             tasks,

@@ -122,7 +122,7 @@ impl Dataset {
     /// Returns whether this dataset has changed since the last snapshot that it shares with `other`, or shares none. A
     /// later snapshot without any writes, as other tools take them, is not a change.
     pub fn has_data_missing_from(&self, other: &Self) -> bool {
-        let guids = BTreeSet::from_iter(other.snapshots.iter().map(|snapshot| &snapshot.guid));
+        let guids: BTreeSet<_> = other.snapshots.iter().map(|snapshot| &snapshot.guid).collect();
         let base = self.snapshots.iter().rposition(|snapshot| guids.contains(&snapshot.guid));
         base.is_none_or(|base| {
             self.written > 0 || self.snapshots[base + 1..].iter().any(|snapshot| snapshot.written > 0)
@@ -275,7 +275,7 @@ pub fn parse(text: &str, pools: &BTreeSet<&str>) -> anyhow::Result<Datasets> {
     for line in text.lines() {
         let unexpected = || format!("ZFS printed the unexpected line {line:?}");
         let [path, written, guid, reserved, used, free] =
-            Vec::from_iter(line.split('\t')).try_into().ok().with_context(unexpected)?;
+            line.split('\t').collect::<Vec<_>>().try_into().ok().with_context(unexpected)?;
         let (name, snapshot) =
             path.split_once('@').map_or((path, None), |(name, snapshot)| (name, Some(snapshot)));
         if !pools.contains(name) && !is_volume(name) {
@@ -316,7 +316,7 @@ mod tests {
     fn only_the_datasets_of_storages_are_kept_and_unknown_output_is_an_error() {
         let text = fake::zfs::datasets("replicated");
         let datasets = parse(&text, &BTreeSet::from(["tank"])).unwrap();
-        assert_eq!(Vec::from_iter(replicas_of(&datasets, 100)), ["tank/vm-100-disk-0"]);
+        assert_eq!(replicas_of(&datasets, 100).collect::<Vec<_>>(), ["tank/vm-100-disk-0"]);
         assert_eq!(datasets["tank/vm-100-disk-0"].replicated_at(), Some(1_700_000_000));
         assert!(parse(&text, &BTreeSet::from(["rpool/data"])).unwrap().is_empty());
         for line in ["tank\t-\t2\t0\t0\t0\n", "tank\t1\n"] {

@@ -70,7 +70,7 @@ impl Keys {
         };
         let (dump, osds) = (ceph_json(node, &["auth", "dump-keys"])?, ceph_json(node, &["osd", "dump"])?);
         let osds = osds["osds"].as_array().context("the Ceph OSD map contains no list of OSDs")?;
-        let osd_uuids = Vec::from_iter(osds.iter().filter_map(|osd| osd["uuid"].as_str()));
+        let osd_uuids: Vec<_> = osds.iter().filter_map(|osd| osd["uuid"].as_str()).collect();
         for secret in dump["data"]["secrets"].as_array().context("Ceph did not return a list of keys")? {
             let entity_field = |key: &str| secret["entity"][key].as_str().unwrap_or_default();
             let name = format!("{}.{}", entity_field("type_str"), entity_field("id"));

@@ -125,7 +125,7 @@ fn nodes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         gets_daemons(&host.name)
             && host.facts.as_ref().is_some_and(|facts| facts.has_foreign_conf && facts.daemons.is_empty())
     });
-    let blocked = Vec::from_iter(blocked.map(|host| host.name.as_str())).join(", ");
+    let blocked = blocked.map(|host| host.name.as_str()).collect::<Vec<_>>().join(", ");
     if !blocked.is_empty() {
         return Finding::failed(
             format!("/etc/ceph/ceph.conf on {blocked} is not the link that Proxmox VE needs"),
@@ -399,7 +399,7 @@ fn undersized_pool_check(
     &Subject { undersized_pools, osd_host_count, .. }: &Subject<'_>,
 ) -> anyhow::Result<Finding> {
     let Some(max_replicas) = undersized_pools.values().max() else { return Finding::passed("") };
-    let names = Vec::from_iter(undersized_pools.keys().map(String::as_str)).join(", ");
+    let names = undersized_pools.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
     // Ceph rejects a pool size of 1, so do not suggest it.
     let alternative = match osd_host_count {
         1 => String::new(),

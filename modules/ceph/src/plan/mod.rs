@@ -342,7 +342,7 @@ fn steps(desired: &DesiredState, plan: &Plan, osds: &SelectedDisks) -> Vec<Strin
             let count = osd.osds.unwrap_or(1);
             let description = if count == 1 { "an OSD".to_owned() } else { format!("{count} OSDs") };
             let database = osd.db_device.iter().map(|device| format!(" with its database on {device}"));
-            let (size, database) = (formats::disk::format_size(disk.size), String::from_iter(database));
+            let (size, database) = (formats::disk::format_size(disk.size), database.collect::<String>());
             additions.push(format!("{description} on {} ({size}){database}", osd.device));
         }
         if !additions.is_empty() {

@@ -65,12 +65,12 @@ fn fresh_nodes_get_packages_daemons_and_osds() {
 
 #[test]
 fn managers_are_placed_with_the_monitors_and_existing_ones_are_kept() {
-    let names = |numbers: &[u8]| Vec::from_iter(numbers.iter().map(|number| format!("pve{number}")));
+    let names = |numbers: &[u8]| numbers.iter().map(|number| format!("pve{number}")).collect::<Vec<_>>();
     let desired = DesiredState { monitors: Some(names(&[1, 2, 3])), ..fresh_cluster(5) };
     for (existing, expected) in [(&[][..], [1, 2, 3]), (&[5], [1, 2, 5])] {
         let mut assigned = services(&desired, &Status { managers: names(existing), ..Status::default() });
         assigned.retain(|_, services| services.contains(&Service::Mgr));
-        assert_eq!(Vec::from_iter(assigned.into_keys()), names(&expected));
+        assert_eq!(assigned.into_keys().collect::<Vec<_>>(), names(&expected));
     }
 }
 

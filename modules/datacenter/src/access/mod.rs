@@ -190,7 +190,7 @@ fn replace_secret(node: &Node, id: &str) -> anyhow::Result<()> {
     let before = Zeroizing::new(node.pmxcfs().read(SECRETS_FILE)?.unwrap_or_default());
     let own_line = Zeroizing::new(format!("{id} {}", *random_uuid(node)));
     let other_lines = before.lines().filter(|line| line.split(' ').next() != Some(id));
-    let after = Zeroizing::new(Vec::from_iter(other_lines.chain([own_line.as_str(), ""])).join("\n"));
+    let after = Zeroizing::new(other_lines.chain([own_line.as_str(), ""]).collect::<Vec<_>>().join("\n"));
     node.write(SECRETS_FILE, after.as_bytes(), FileMode::Private).map(drop)
 }
 

@@ -19,7 +19,7 @@ pub(super) fn merge(problems: &mut Vec<Problem>, observations: &[NodeObservation
         .flat_map(|problem| &problem.seen_by)
         .collect();
     let facts = || observations.iter().filter_map(|node| node.facts.as_ref());
-    let reports = Vec::from_iter(facts().filter(|facts| reporters.contains(&facts.node)));
+    let reports: Vec<_> = facts().filter(|facts| reporters.contains(&facts.node)).collect();
     let failed = FailedLinks::find(&reports, |name| facts().any(|facts| facts.node == name));
     let severity =
         problems.iter().filter(|problem| concerns_peers(problem)).map(|problem| problem.severity).min();

@@ -427,6 +427,6 @@ fn unfinished_renaming_explains_everything_but_a_loss_of_quorum() {
         add_failure(&mut observations[2], id, "wrong", &[]);
     }
     add_failure(&mut observations[0], "no-remnants", UNFINISHED_RENAMING, &[]);
-    let causes = Vec::from_iter(problems(&observations, &[]).into_iter().map(|cause| cause.id));
+    let causes: Vec<_> = problems(&observations, &[]).into_iter().map(|cause| cause.id).collect();
     assert_eq!(causes, ["no-remnants", "quorate"]);
 }

@@ -182,7 +182,7 @@ fn command(args: &[&str]) -> Vec<String> {
 
 fn run_all(node: &Node, commands: &[Vec<String>]) -> anyhow::Result<()> {
     for args in commands {
-        ceph_output(node, &Vec::from_iter(args.iter().map(String::as_str)))?;
+        ceph_output(node, &args.iter().map(String::as_str).collect::<Vec<_>>())?;
     }
     Ok(())
 }

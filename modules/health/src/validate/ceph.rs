@@ -463,7 +463,7 @@ mod tests {
     fn insecure_keys_are_one_finding_that_gives_the_next_step() {
         let unmet = |fake: &Fake| {
             let findings = run(&fake.node(), &Expected::default(), Duration::from_secs(15));
-            Vec::from_iter(findings.iter().filter(|check| check.is_unmet()).map(Finding::line))
+            findings.iter().filter(|check| check.is_unmet()).map(Finding::line).collect::<Vec<_>>()
         };
         assert_eq!(unmet(&fake::ceph::member(18).0), [""; 0]);
         let (fake, responses) = fake::ceph::member(20);
@@ -506,7 +506,7 @@ mod tests {
             let checks = crate::validate::inspect(&fake.node(), &expected, Duration::from_secs(15)).checks;
             let failed = checks.iter().filter(|check| check.id.starts_with("ceph-") && check.is_unmet());
             assert_eq!(
-                String::from_iter(failed.map(|check| check.id.as_str())),
+                failed.map(|check| check.id.as_str()).collect::<String>(),
                 unmet,
                 "{manager_state} {vm_state}"
             );

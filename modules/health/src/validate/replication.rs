@@ -85,7 +85,7 @@ fn describe_ages(node: &Node, local_jobs: &[Replica]) -> String {
     let ages = sorted.iter().map(|Replica { job, state, .. }| {
         format!("{} on {}: {}", job.id, job.target, replicas::age(node, state.last_sync))
     });
-    Vec::from_iter(ages).join(", ")
+    ages.collect::<Vec<_>>().join(", ")
 }
 
 fn evaluate(node: &Node, local_jobs: &[Replica], notes: &Notes) -> anyhow::Result<Finding> {

@@ -29,7 +29,7 @@ pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     ];
     units.retain(|(_, is_needed, _)| *is_needed);
     let mut states = facts.services.clone();
-    let others = Vec::from_iter(units.iter().map(|unit| unit.0).filter(|name| !states.contains_key(*name)));
+    let others: Vec<_> = units.iter().map(|unit| unit.0).filter(|name| !states.contains_key(*name)).collect();
     if !others.is_empty() {
         states.extend(services::query(node, &others, subject.timeout)?);
     }

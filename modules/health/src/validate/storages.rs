@@ -53,7 +53,7 @@ impl StorageStates {
     /// has just found active, and `local`, which is a directory of the node itself. A healthy node then runs no program.
     pub(super) fn query(node: &Node, tests_all: bool) -> anyhow::Result<Self> {
         let (own_name, config) = (tools::names::own_name(node)?, observe::storage_list(node)?);
-        let mut ids = Vec::from_iter(config.used_by(&own_name).map(|storage| storage.id.clone()));
+        let mut ids: Vec<_> = config.used_by(&own_name).map(|storage| storage.id.clone()).collect();
         if !tests_all {
             let published = node.pmxcfs().read(PUBLISHED_STATUS)?.unwrap_or_default();
             let now = node.now().duration_since(UNIX_EPOCH)?.as_secs();
@@ -91,8 +91,8 @@ impl StorageStates {
             is_ceph_down && self.on_ceph.contains(id) || is_zfs_down && self.on_suspended_pool.contains(id)
         };
         let unusable = self.unusable.iter().filter(|(id, _)| !is_reported(id));
-        let problems =
-            Vec::from_iter(unusable.map(|(id, reason)| format!("storage {id} is not usable: {reason}")));
+        let problems: Vec<_> =
+            unusable.map(|(id, reason)| format!("storage {id} is not usable: {reason}")).collect();
         if problems.is_empty() {
             return match self.unusable.is_empty() {
                 true => Finding::passed("all enabled storages are active"),

@@ -98,9 +98,8 @@ pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let node = subject.node;
-    let not_started = Vec::from_iter(
-        Hold::load(node)?.unwrap_or_default().guests.iter().map(|guest| guest.vmid.to_string()),
-    );
+    let not_started: Vec<_> =
+        Hold::load(node)?.unwrap_or_default().guests.iter().map(|guest| guest.vmid.to_string()).collect();
     let hint = "run sddc.pve.start to start them; sddc.pve.reinstate also starts them when it finishes";
     if outage::is_holding(node) {
         return Finding::failed("this node's guests and scheduled jobs are on hold", hint);

@@ -72,7 +72,7 @@ pub(super) struct Subject<'a> {
 
 impl Subject<'_> {
     fn problems(&self, describe: impl Fn(&Pool) -> Option<String>) -> Vec<String> {
-        let mut problems = Vec::from_iter(self.pools.iter().filter_map(describe));
+        let mut problems: Vec<_> = self.pools.iter().filter_map(describe).collect();
         if let Some(first) = problems.first_mut() {
             first.insert_str(0, &self.location);
         }
@@ -112,7 +112,7 @@ fn states(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if problems.is_empty() {
         let describe =
             |pool: &Pool| format!("{} is {}% full", pool.name, pool.used_percent.unwrap_or_default());
-        return Finding::passed(Vec::from_iter(subject.pools.iter().map(describe)).join(", "));
+        return Finding::passed(subject.pools.iter().map(describe).collect::<Vec<_>>().join(", "));
     }
     let mut remedies: Vec<String> = subject.pools.iter().flat_map(Pool::remedies).collect();
     remedies.dedup();

@@ -36,7 +36,7 @@ fn leaving(moves: &[Move], network: IpNet) -> impl Iterator<Item = &Move> {
 
 /// Returns the network that replaces `network`, if the nodes that leave it all move to the same one.
 fn new_network(moves: &[Move], network: IpNet) -> Option<IpNet> {
-    let mut targets = BTreeSet::from_iter(leaving(moves, network).map(|change| change.to.cidr().trunc()));
+    let mut targets: BTreeSet<_> = leaving(moves, network).map(|change| change.to.cidr().trunc()).collect();
     targets.pop_first().filter(|_| targets.is_empty())
 }
 

@@ -46,7 +46,7 @@ fn rewrite(text: &str, moves: &[Move], stage: Stage, is_cluster_wide: bool) -> S
             Stage::OldOnly => text::remove_translations(section, translate),
         }
     };
-    let mut sections = Vec::from_iter(sections(text).iter().map(rewrite_section));
+    let mut sections: Vec<_> = sections(text).iter().map(rewrite_section).collect();
     if is_cluster_wide {
         update_management(&mut sections, moves, stage);
     }
@@ -80,9 +80,8 @@ fn has_header(section: &str, header: &str) -> bool {
 fn update_management(sections: &mut Vec<String>, moves: &[Move], stage: Stage) {
     const HEADER: &str = "[IPSET management]";
     let leaving = moves.iter().filter(|change| change.changes_network());
-    let networks = BTreeSet::from_iter(
-        leaving.flat_map(|change| [&change.from, &change.to].map(|it| it.cidr().trunc())),
-    );
+    let networks: BTreeSet<_> =
+        leaving.flat_map(|change| [&change.from, &change.to].map(|it| it.cidr().trunc())).collect();
     let text = sections.concat();
     let has_alias = text.lines().any(|line| line.split_whitespace().next() == Some("local_network"));
     let is_enabled = pve_firewall::option(&text, "enable").is_some_and(|value| value != "0");

@@ -80,7 +80,7 @@ pub fn inspect(
     } else {
         future_interfaces = network_files::read(node, FILE)?.0;
     }
-    let old_addresses = Vec::from_iter(moves.iter().map(|change| change.from.ip));
+    let old_addresses: Vec<_> = moves.iter().map(|change| change.from.ip).collect();
     inspection.problems.extend(consumers::address_problems(node, &future_interfaces, &old_addresses, true)?);
     if is_first {
         let datacenter = edit::read(node, files::DATACENTER)?.unwrap_or_default();
@@ -180,7 +180,7 @@ fn is_used_by_ceph(conf: &str, address: &Address) -> bool {
         |key: &str| ["public_network", "cluster_network", "public_addr", "cluster_addr"].contains(&key);
     let settings = conf.lines().filter_map(|line| line.split_once('='));
     let values = settings.filter(|(key, _)| is_binding(&key.trim().replace([' ', '-'], "_")));
-    let networks = Vec::from_iter(values.flat_map(|(_, value)| text::addresses(value)));
+    let networks: Vec<_> = values.flat_map(|(_, value)| text::addresses(value)).collect();
     networks.is_empty() || networks.iter().any(|network| network.contains(&address.ip))
 }
 

@@ -61,12 +61,12 @@ pub fn stages(file: &Interfaces, change: &Move, gateway: Option<IpAddr>) -> anyh
     // Addresses that aliases and custom lines add are not affected by this setting.
     let entry = |interface: &str, first: &[&Address]| {
         let others = file.by_name.get(interface).into_iter().flat_map(|it| it.addresses.concat());
-        let mut addresses = Vec::from_iter(others);
+        let mut addresses: Vec<_> = others.collect();
         let position =
             addresses.iter().position(|it| [from.ip, to.ip].contains(&it.addr())).unwrap_or(addresses.len());
         addresses.retain(|it| ![from.ip, to.ip].contains(&it.addr()));
         addresses.splice(position..position, first.iter().map(|address| address.cidr()));
-        json!({"name": interface, "addresses": Vec::from_iter(addresses.iter().map(IpNet::to_string))})
+        json!({"name": interface, "addresses": addresses.iter().map(IpNet::to_string).collect::<Vec<_>>()})
     };
     let key = if to.ip.is_ipv6() { "gateway6" } else { "gateway" };
     let mut new = entry(&to.interface, &[to]);

@@ -59,7 +59,7 @@ fn tunnels(node: &Node) -> anyhow::Result<Vec<(String, u16, Vec<IpAddr>)>> {
     let file = Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?;
     let describe = |(name, iface): (String, formats::interfaces::Interface)| {
         let lines = iface.custom_lines.iter().flatten();
-        let peers = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(REMOTE)?.parse().ok()));
+        let peers: Vec<_> = lines.filter_map(|line| line.strip_prefix(REMOTE)?.parse().ok()).collect();
         let port = iface.option("vxlan-port").and_then(|port| port.parse().ok()).unwrap_or(DEFAULT_PORT);
         (!peers.is_empty()).then_some((name, port, peers))
     };

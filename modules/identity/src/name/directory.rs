@@ -74,7 +74,7 @@ impl Rename {
 /// Removes the directory of a name, which must have no guests.
 pub fn remove(node: &Node, name: &str) -> anyhow::Result<()> {
     let path = path_of(name);
-    let guests = Vec::from_iter(entries(node, &path)?.into_iter().filter(|entry| is_guest(&path, entry)));
+    let guests: Vec<_> = entries(node, &path)?.into_iter().filter(|entry| is_guest(&path, entry)).collect();
     ensure!(guests.is_empty(), "{path} still has guests ({}): run this again", guests.join(", "));
     node.remove_tree(&path).with_context(|| format!("cannot remove {path}"))?;
     node.remove(&format!("{}/{name}", host::paths::NONCES)).map(drop)

@@ -148,11 +148,11 @@ mod tests {
         let with_name =
             |text: &str, name: &str| text.replace("root@@@", &format!("root@{name}")).replace("@@", name);
         FILES.iter().for_each(|(path, text)| fake.write(path, with_name(text, "pve")));
-        let edits = Vec::from_iter(
+        let edits: Vec<_> =
             [rename.shared_edits(&fake.node()).unwrap(), rename.own_edits(), rename.member_edits()]
                 .into_iter()
-                .flatten(),
-        );
+                .flatten()
+                .collect();
         let node = fake.node();
         let deadline = host::Deadline::after(&node, std::time::Duration::from_secs(5));
         edit::apply_all(&node, &edits, deadline).unwrap();

@@ -172,7 +172,7 @@ pub fn preview(
     };
     let moved =
         is_first.then_some(old_directory).into_iter().chain(follow::statistics_of(node, &rename.from)?);
-    let mut rows = Vec::from_iter(moved.map(|path| format!("  will be moved    {path}")));
+    let mut rows: Vec<_> = moved.map(|path| format!("  will be moved    {path}")).collect();
     if is_own {
         rows.push(members::renewed_certificate(&rename.from));
         rows.push(mentions::restarted(&super::operation::restarted_services()));

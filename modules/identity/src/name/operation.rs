@@ -184,7 +184,7 @@ impl Request {
         if !self.rename.arms_ha {
             return Ok(());
         }
-        let members = BTreeSet::from_iter(conf(run.node)?.nodes().into_iter().map(|member| member.name));
+        let members: BTreeSet<_> = conf(run.node)?.nodes().into_iter().map(|member| member.name).collect();
         disarm::rearm(run.node, &members, run.deadline)
     }
 
@@ -332,6 +332,6 @@ fn systemctl_each<'a>(
     command: &[&'a str],
     units: impl Iterator<Item = &'a str>,
 ) -> anyhow::Result<()> {
-    let args = Vec::from_iter(command.iter().copied().chain(units));
+    let args: Vec<_> = command.iter().copied().chain(units).collect();
     if args.len() == command.len() { Ok(()) } else { services::systemctl(node, &args, SERVICE_TIMEOUT) }
 }

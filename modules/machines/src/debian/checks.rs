@@ -399,7 +399,7 @@ fn check_unused(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         .iter()
         .filter(|(_, items)| !items.is_empty())
         .map(|(verb, items)| format!("{verb} {}", items.join(", ")));
-    match Vec::from_iter(uses).join(" and ").as_str() {
+    match uses.collect::<Vec<_>>().join(" and ").as_str() {
         "" => Finding::passed(""),
         description => Finding::failed(
             format!("the host {description}"),

@@ -40,7 +40,7 @@ pub(super) fn take_over_member_addresses(
     let chain = std::iter::successors(Some(name), |lower| masters.first(lower)).take(file.by_name.len() + 1);
     let top = chain.last().unwrap_or(name).to_owned();
     for member in new_members(file, before, name) {
-        for from in Vec::from_iter(file.with_aliases(&member).map(|(from, _)| from.clone())) {
+        for from in file.with_aliases(&member).map(|(from, _)| from.clone()).collect::<Vec<_>>() {
             let had_gateway = file.by_name[&from].gateways.iter().any(Option::is_some);
             for family in 0..2 {
                 if requested_gateway(desired, &from, family)? == Some(None) {

@@ -109,8 +109,8 @@ fn network_mounts(node: &Node) -> anyhow::Result<Vec<(IpAddr, String)>> {
 /// Refuses a change that would take the node off the network of a mounted storage, a SAN or a Ceph monitor.
 pub(super) fn ensure_storages_reachable(node: &Node, own_name: &str, change: &Change) -> anyhow::Result<()> {
     let mounts = network_mounts(node)?.into_iter();
-    let mut servers =
-        Vec::from_iter(mounts.map(|(server, path)| (server, format!("from which {path} is mounted"))));
+    let mut servers: Vec<_> =
+        mounts.map(|(server, path)| (server, format!("from which {path} is mounted"))).collect();
     let config = observe::storage_list(node)?;
 
     for server in config.servers().into_iter().filter(|server| server.has_block_devices) {
@@ -216,7 +216,7 @@ fn vlan_users(node: &Node, own_name: &str, bridge: &str) -> anyhow::Result<Vec<V
     for (kind, vmid) in local_guests(node, own_name)? {
         let nics =
             guests::config(node, own_name, kind, vmid)?.vlans.into_iter().filter(|(used, _)| used == bridge);
-        let vlans = BTreeSet::from_iter(nics.flat_map(|(_, ids)| expand_vlan_ids(&ids.replace(';', " "))));
+        let vlans: BTreeSet<_> = nics.flat_map(|(_, ids)| expand_vlan_ids(&ids.replace(';', " "))).collect();
         if !vlans.is_empty() {
             let is_running = guests::running(node, kind, TIMEOUT)?.contains(&vmid);
             let remedy_for_new_mode = is_running.then_some("migrate it or shut it down");

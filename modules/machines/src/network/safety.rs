@@ -66,7 +66,7 @@ pub(super) fn ensure_safe(node: &Node, change: &Change, links: &[Link]) -> anyho
 pub(super) fn ensure_cluster_unaffected(node: &Node, change: &Change) -> anyhow::Result<()> {
     ensure_addresses_kept(node, &names::own_name(node)?, change)?;
     ensure_networks_kept(node, change)?;
-    let [old, new] = change.addresses().map(|all| BTreeSet::from_iter(all.iter().map(IpNet::addr)));
+    let [old, new] = change.addresses().map(|all| all.iter().map(IpNet::addr).collect::<BTreeSet<_>>());
     let problems = consumers::address_problems(node, &change.edited, &Vec::from_iter(&old - &new), false)?;
     ensure!(problems.is_empty(), "{}", problems.join("\n"));
     Ok(())

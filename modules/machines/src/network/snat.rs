@@ -37,7 +37,7 @@ impl Rule {
 
     /// Parses a rule as iptables-save prints it.
     pub(super) fn parse_arguments(text: &str) -> Option<Self> {
-        match Vec::from_iter(text.split_whitespace())[..] {
+        match text.split_whitespace().collect::<Vec<_>>()[..] {
             [_, "POSTROUTING", "-s", subnet, "-o", interface, "-j", "SNAT", "--to-source", source] => {
                 let subnet = subnet.trim_matches('\'').to_owned();
                 Some(Self { subnet, interface: interface.to_owned(), source: source.parse().ok()? })
@@ -66,7 +66,8 @@ impl Rule {
 
 /// Returns the rules in this node's generated interfaces.
 pub fn rules(node: &Node) -> anyhow::Result<Vec<Rule>> {
-    let mut rules = Vec::from_iter(node.read(GENERATED)?.unwrap_or_default().lines().filter_map(Rule::parse));
+    let mut rules: Vec<_> =
+        node.read(GENERATED)?.unwrap_or_default().lines().filter_map(Rule::parse).collect();
     rules.dedup();
     Ok(rules)
 }

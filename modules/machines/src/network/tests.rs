@@ -145,19 +145,19 @@ fn stacked_interfaces_can_be_removed_in_any_order() {
 #[test]
 fn thousands_of_interfaces_are_removed_and_the_others_keep_their_text() {
     let file_with = |ids: &[u32]| {
-        let names = String::from_iter(ids.iter().map(|id| format!(" eno2.{id} vmbr{id}")));
+        let names: String = ids.iter().map(|id| format!(" eno2.{id} vmbr{id}")).collect();
         let stanzas = ids.iter().map(|id| {
             format!(
                 "\niface eno2.{id} inet manual\n\niface vmbr{id} inet manual\n bridge-ports eno2.{id}\n up ip link set \
                  vmbr{id} promisc on\n"
             )
         });
-        format!("{INSTALLED}auto lo{names}\n{}", String::from_iter(stanzas))
+        format!("{INSTALLED}auto lo{names}\n{}", stanzas.collect::<String>())
     };
-    let all = Vec::from_iter(1..=2040_u32);
+    let all: Vec<_> = (1..=2040_u32).collect();
     let (kept, removed) = all.split_at(20);
     let names = removed.iter().flat_map(|id| [format!("eno2.{id}"), format!("vmbr{id}")]);
-    let desired = Value::from_iter(names.map(|name| json!({"name": name, "state": "absent"})));
+    let desired: Value = names.map(|name| json!({"name": name, "state": "absent"})).collect();
     let edited = planned_with_links(&links_of(INSTALLED), &file_with(&all), desired, None).unwrap();
     assert_eq!(edited, file_with(kept));
 }

@@ -289,7 +289,7 @@ impl DesiredNode {
                 Selection::Filter(filter, selected_count) => {
                     count = selected_count;
                     let filter = filter.into_iter().map(|(name, pattern)| (name, pattern.into()));
-                    draft.set("disk-setup", "filter", Table::from_iter(filter));
+                    draft.set("disk-setup", "filter", filter.collect::<Table>());
                 }
             }
         }

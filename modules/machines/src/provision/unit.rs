@@ -106,10 +106,13 @@ pub fn ensure_running(node: &Node, mut settings: Settings) -> anyhow::Result<boo
         let is_listening = |port| node.connect(socket_address(port), Duration::from_secs(1)).is_ok();
         let are_ports_open = is_listening(settings.http_port) && is_listening(settings.https_port);
         let is_active = query(node, &[NAME], TIMEOUT)?.get(NAME).is_some_and(|unit| unit.is_active());
-        Ok(if are_ports_open && is_active { Progress::Done(()) } else { Progress::Pending(format!(
+        if are_ports_open && is_active {
+            return Ok(Progress::Done(()));
+        }
+        Ok(Progress::Pending(format!(
             "it is not listening: see \"journalctl -u {NAME}\". If another program uses one of its ports, set \
              pve_provision_http_port or pve_provision_https_port"
-        )) })
+        )))
     })?;
     Ok(true)
 }

@@ -88,8 +88,8 @@ fn add_nodes(run: &mut Run<'_>, new_nodes: &[NewNode], lock: Option<&ClusterLock
         //
         // A single-node cluster (the case without a lock) regains quorum only through the new nodes. They are passed
         // explicitly because the certificates of former members are still in /etc/pve.
-        let awaited_nodes =
-            Vec::from_iter(names.iter().filter(|_| lock.is_none()).map(|name| (*name).to_owned()));
+        let awaited_nodes: Vec<_> =
+            names.iter().filter(|_| lock.is_none()).map(|name| (*name).to_owned()).collect();
         let deadline = run.deadline.within(run.node, RELOAD_TIMEOUT);
         let version = reload::wait_until_loaded_for(run.node, &awaited_nodes, deadline)?;
         marks.iter().try_for_each(|mark| run.mark(mark, &version.to_string()))?;

@@ -70,7 +70,7 @@ pub(super) fn warning(
         "its storage {id} {verb} the cluster's storage {other_id} under another ID. {risk}. {condition} the two on {} after \
          the join:{}",
         import.node,
-        String::from_iter(steps.map(|(step, number)| format!("\n  {number}. {step}")))
+        steps.map(|(step, number)| format!("\n  {number}. {step}")).collect::<String>()
     ))
 }
 
@@ -111,9 +111,9 @@ fn merge_steps(
     let extended = storages::extended(other, own, &import.node, &required.contents);
     let changed_option = |key: &str| {
         let value = extended.value(key).filter(|value| Some(*value) != other.value(key))?;
-        Some(format!(" --{key} {}", Vec::from_iter(list::items(value)).join(",")))
+        Some(format!(" --{key} {}", list::items(value).collect::<Vec<_>>().join(",")))
     };
-    let options = String::from_iter(["nodes", "content"].into_iter().filter_map(changed_option));
+    let options: String = ["nodes", "content"].into_iter().filter_map(changed_option).collect();
     steps.extend((!options.is_empty()).then(|| format!("run \"pvesm set {other_id}{options}\"")));
     let [own_retention, other_retention] =
         [own, other].map(|storage| jobs::retention(&[&storages::settings(storage), &import.vzdump_defaults]));

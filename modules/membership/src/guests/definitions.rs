@@ -145,7 +145,7 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
     if let (Some(entries), None) = (own_definition.get(&own_map_key), cluster.get(&own_map_key))
         && let Some((.., path)) = MAPPINGS.iter().find(|(_, kind, _)| name.starts_with(kind))
     {
-        let lines = Vec::from_iter(entries.lines().map(|entry| format!("\"map {entry}\""))).join(" and ");
+        let lines = entries.lines().map(|entry| format!("\"map {entry}\"")).collect::<Vec<_>>().join(" and ");
         return Some(format!(
             "which has no entry for {node} in the cluster: add {lines}, indented, below the mapping's name in the \
              cluster's {path}"
@@ -162,7 +162,7 @@ fn difference(name: &str, own_definition: &Properties, cluster: &Properties, nod
             if is_secret(difference.key) { difference.describe_key() } else { difference.describe() }
         };
         let summary =
-            properties::summary(&Vec::from_iter(differences.iter().map(describe))).replace('\n', " ");
+            properties::summary(&differences.iter().map(describe).collect::<Vec<_>>()).replace('\n', " ");
         let is_applied = differences.iter().any(|difference| difference.key.ends_with(APPLIED));
         let apply_hint = if is_applied { " and apply the SDN configuration" } else { "" };
         return Some(format!(
@@ -195,7 +195,7 @@ fn add_mappings(definitions: &mut Definitions, kind: &str, mappings: &[Section])
         for entry in mapping.values("map") {
             let Some(node) = property_string::get(entry, "node") else { continue };
             let parts = property_string::parts(entry).filter(|(key, _)| !["", "description"].contains(key));
-            let parts = BTreeSet::from_iter(parts.map(|(key, value)| format!("{key}={value}")));
+            let parts: BTreeSet<_> = parts.map(|(key, value)| format!("{key}={value}")).collect();
             properties::append(&mut compared, &format!("map {node}"), &Vec::from_iter(parts).join(","));
         }
         definitions.entry(format!("{kind} {}", mapping.id)).or_default().properties = compared;
@@ -277,7 +277,7 @@ fn canonical(mut settings: Properties, scope: Scope<'_>) -> Properties {
         *value = if is_secret(key) {
             scope.digest(value.as_bytes())
         } else {
-            Vec::from_iter(value.lines().map(properties::sorted)).join("\n")
+            value.lines().map(properties::sorted).collect::<Vec<_>>().join("\n")
         };
     }
     settings

@@ -62,7 +62,7 @@ fn sections(file: &str) -> BTreeMap<String, Vec<String>> {
     let (mut by_heading, mut heading) = (BTreeMap::<String, Vec<String>>::new(), String::new());
     for line in file.lines() {
         let words = line.split('#').next().unwrap_or_default().split_whitespace();
-        let line = Vec::from_iter(words).join(" ").to_lowercase();
+        let line = words.collect::<Vec<_>>().join(" ").to_lowercase();
         if line.starts_with('[') {
             line.trim_matches(['[', ']', ' ']).clone_into(&mut heading);
             by_heading.entry(heading.clone()).or_default();
@@ -118,7 +118,7 @@ fn numbered(rules: impl IntoIterator<Item = String>) -> Properties {
 fn canonical(rule: &str) -> String {
     let rule =
         rule.replace(" --", " -").replace(" -proto ", " -p ").replace(" -log nolog", "").replace("dc/", "");
-    let mut parts = Vec::from_iter(rule.split(" -"));
+    let mut parts: Vec<_> = rule.split(" -").collect();
     parts[1..].sort_unstable();
     parts.join(" -")
 }
@@ -126,7 +126,7 @@ fn canonical(rule: &str) -> String {
 /// Returns the objects that one line refers to. An unscoped name resolves to the file's own object if there is one, and
 /// is then omitted.
 fn references_in(heading: &str, line: &str, own_objects: &Definitions) -> Vec<String> {
-    let words = Vec::from_iter(line.split_whitespace());
+    let words: Vec<_> = line.split_whitespace().collect();
     let (mut names, mut addresses) = (Vec::new(), Vec::new());
     if heading.starts_with("ipset ") {
         addresses.push(line.trim_start_matches(['!', ' ']));

@@ -108,13 +108,13 @@ impl GuestImport {
     pub fn describe(&self) -> String {
         let cron = self.cron.first().map(|_| "vzdump.cron".to_owned());
         let lists = [
-            ("guests", Vec::from_iter(self.guests.keys().map(u32::to_string))),
+            ("guests", self.guests.keys().map(u32::to_string).collect::<Vec<_>>()),
             ("storages", self.storages.keys().cloned().collect()),
             ("backup jobs", self.jobs.keys().cloned().chain(cron).collect()),
             ("SDN leases", self.leases.iter().map(|lease| lease.address.clone()).collect()),
         ];
         let lists = lists.iter().filter(|(_, names)| !names.is_empty());
-        Vec::from_iter(lists.map(|(kind, names)| format!("{kind} {}", names.join(", ")))).join("; ")
+        lists.map(|(kind, names)| format!("{kind} {}", names.join(", "))).collect::<Vec<_>>().join("; ")
     }
 
     /// Returns the paths of all files that are imported unchanged.
@@ -124,7 +124,7 @@ impl GuestImport {
 
     /// Returns the subset of `settings` that is not imported.
     pub fn not_imported(&self, settings: &Settings) -> Settings {
-        let mut imported = BTreeSet::from_iter(self.files().map(|path| format!("file {path}")));
+        let mut imported: BTreeSet<_> = self.files().map(|path| format!("file {path}")).collect();
         imported.extend(self.storages.keys().map(|id| format!("storage {id}")));
         imported.extend(self.jobs.keys().map(|id| format!("job {id}")));
         imported.extend(self.cron_line_numbers.iter().copied().map(local_config::cron_job));
@@ -225,9 +225,13 @@ impl Reader {
             }
             let contains_path =
                 |storage: &&Storage| storage.mount_point().is_some_and(|mount| path.starts_with(mount));
-            for id in Vec::from_iter(
-                self.storage_list.iter().filter(contains_path).map(|storage| storage.id.clone()),
-            ) {
+            for id in self
+                .storage_list
+                .iter()
+                .filter(contains_path)
+                .map(|storage| storage.id.clone())
+                .collect::<Vec<_>>()
+            {
                 self.require(&id, None);
             }
         }

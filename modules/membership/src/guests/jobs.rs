@@ -33,7 +33,7 @@ pub(super) fn retention(sources: &[&Properties]) -> String {
     };
     let sorted = properties::sorted(&sources.iter().find_map(retention_of).unwrap_or_default());
     let rules = list::items(&sorted).filter(|rule| !rule.ends_with("=0") && !rule.starts_with("keep-all"));
-    Some(Vec::from_iter(rules).join(",")).filter(|rules| !rules.is_empty()).unwrap_or(KEEP_ALL.to_owned())
+    Some(rules.collect::<Vec<_>>().join(",")).filter(|rules| !rules.is_empty()).unwrap_or(KEEP_ALL.to_owned())
 }
 
 /// Returns the storages that a job uses, each with the content type it needs.
@@ -48,16 +48,16 @@ pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(Strin
 /// imported.
 pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<Vec<Properties>> {
     let pools = UserConfig::parse(&read(node, "/etc/pve/user.cfg")?).pools;
-    let own_guests = BTreeSet::from_iter(import.guests.keys().map(u32::to_string));
+    let own_guests: BTreeSet<_> = import.guests.keys().map(u32::to_string).collect();
     // Pools are not imported, so they are expanded to guest IDs. IDs that are unused on this node are dropped, because
     // they may belong to other guests in the cluster.
     let selection = |job: &Properties| {
         let ids = match job.get("pool") {
             _ if covers_all_guests(job) => return None,
-            Some(pool) => Vec::from_iter(pools.get(pool).into_iter().flatten().map(String::as_str)),
+            Some(pool) => pools.get(pool).into_iter().flatten().map(String::as_str).collect::<Vec<_>>(),
             None => list::items(job.get("vmid")?).collect(),
         };
-        Some(Vec::from_iter(ids.into_iter().filter(|id| own_guests.contains(*id))).join(","))
+        Some(ids.into_iter().filter(|id| own_guests.contains(*id)).collect::<Vec<_>>().join(","))
     };
     let applies_to_node = |job: &Properties| {
         job.get("node").is_none_or(|name| *name == import.node)
@@ -136,7 +136,7 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
 
 /// Returns a warning for each cluster job that will also cover the node's guests and prune their backups.
 pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport) -> Vec<String> {
-    let own_jobs = Vec::from_iter(imported(import).map(|section| settings(&section)));
+    let own_jobs: Vec<_> = imported(import).map(|section| settings(&section)).collect();
     let (file, cluster_storages) =
         (SectionFile::parse(Dialect::Plain, &cluster.jobs), Storages::parse(&cluster.storages));
     let cluster_jobs = file.sections().filter(|section| section.kind == BACKUP);

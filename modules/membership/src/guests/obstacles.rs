@@ -6,9 +6,8 @@ use tools::tasks::Task;
 
 /// Returns the obstacles that affect the node as a whole: running tasks, HA and Ceph.
 pub(super) fn node_obstacles(node: &Node, name: &str, tasks: &[Task]) -> anyhow::Result<Vec<String>> {
-    let mut obstacles = Vec::from_iter(
-        tasks.iter().map(|task| format!("it is busy with {task}: wait until that has finished")),
-    );
+    let mut obstacles: Vec<_> =
+        tasks.iter().map(|task| format!("it is busy with {task}: wait until that has finished")).collect();
     let resources = node.pmxcfs().read_bytes("/etc/pve/ha/resources.cfg")?.unwrap_or_default();
     if !formats::ha_config::resources(&resources).is_empty() || observe::gather::is_ha_active(node, name)? {
         obstacles.push(

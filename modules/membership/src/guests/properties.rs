@@ -37,7 +37,7 @@ impl Difference<'_> {
 
 /// Returns the differences across all keys that occur on either side.
 pub(super) fn differences<'p>(own: &'p Properties, cluster: &'p Properties) -> Vec<Difference<'p>> {
-    let keys = BTreeSet::from_iter(own.keys().chain(cluster.keys()));
+    let keys: BTreeSet<_> = own.keys().chain(cluster.keys()).collect();
     let candidates = keys.into_iter().map(|key| Difference {
         key,
         own: own.get(key).map(String::as_str),
@@ -69,8 +69,8 @@ pub(super) fn of(section: &Section, is_boolean: impl Fn(&str) -> bool) -> Proper
 
 /// Adds a value. The values of a repeated key are stored as sorted lines.
 pub(super) fn append(properties: &mut Properties, key: &str, value: &str) {
-    let mut values =
-        Vec::from_iter(properties.get(key).into_iter().flat_map(|old| old.lines()).chain([value]));
+    let mut values: Vec<_> =
+        properties.get(key).into_iter().flat_map(|old| old.lines()).chain([value]).collect();
     values.sort_unstable();
     let joined = values.join("\n");
     properties.insert(key.to_owned(), joined);
@@ -78,7 +78,7 @@ pub(super) fn append(properties: &mut Properties, key: &str, value: &str) {
 
 /// Sorts and deduplicates a list whose order is irrelevant.
 pub(super) fn sorted(text: &str) -> String {
-    Vec::from_iter(BTreeSet::from_iter(list::items(text))).join(",")
+    Vec::from_iter(list::items(text).collect::<BTreeSet<_>>()).join(",")
 }
 
 /// Normalises any spelling of a boolean to `1` or `0`. Other values are returned unchanged.

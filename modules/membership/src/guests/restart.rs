@@ -49,7 +49,7 @@ pub(super) fn record_reboot(
             was_running: running.is_some(),
         }
     });
-    run.mark(MARK, &serde_json::to_string(&Vec::from_iter(stopped))?)
+    run.mark(MARK, &serde_json::to_string(&stopped.collect::<Vec<_>>())?)
 }
 
 /// Starts the recorded guests that have `onboot` set, in their startup order, and reports those that remain stopped. A
@@ -72,7 +72,7 @@ pub(crate) fn after_reboot(run: &mut Run<'_>) {
 
 fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     let (node, name) = (run.node, tools::names::own_name(run.node)?);
-    let kinds = Vec::from_iter(recorded.iter().map(|guest| guest.kind));
+    let kinds: Vec<_> = recorded.iter().map(|guest| guest.kind).collect();
     let list_running =
         || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("cannot list the running guests"));
     let (before, mut stopped) = (list_running()?, Vec::new());
@@ -104,11 +104,11 @@ fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
     let ids = |is_running: bool| {
         let vmids =
             stopped.iter().map(|(guest, _)| guest.vmid).filter(|vmid| after.contains(vmid) == is_running);
-        Some(Vec::from_iter(vmids.map(|vmid| vmid.to_string())).join(", ")).filter(|ids| !ids.is_empty())
+        Some(vmids.map(|vmid| vmid.to_string()).collect::<Vec<_>>().join(", ")).filter(|ids| !ids.is_empty())
     };
     let parts = [
         ids(true).map(|ids| format!("guests {ids} were started")),
         ids(false).map(|ids| format!("guests {ids} are stopped: start those that should be running")),
     ];
-    Ok(Vec::from_iter(parts.into_iter().flatten()).join("; "))
+    Ok(parts.into_iter().flatten().collect::<Vec<_>>().join("; "))
 }

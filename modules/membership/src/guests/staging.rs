@@ -149,7 +149,7 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
         let own_guests = observe::all_guests(node)?.remove(name).unwrap_or_default();
         let running = restart::running(
             node,
-            &Vec::from_iter(own_guests.iter().map(|guest| Kind::from_vmlist(&guest.kind))),
+            &own_guests.iter().map(|guest| Kind::from_vmlist(&guest.kind)).collect::<Vec<_>>(),
         );
         let settings = local_config::settings_with_digests(node)?;
         let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());

@@ -59,7 +59,7 @@ pub(super) fn add(
     let (id, name) = (own_section.id.as_str(), import.node.as_str());
     let secrets_in = |digests: &BTreeMap<String, String>| {
         let storage_secrets = digests.iter().filter(|(path, _)| secrets::belongs_to(path, own_section));
-        Properties::from_iter(storage_secrets.map(|(path, digest)| (path.clone(), digest.clone())))
+        storage_secrets.map(|(path, digest)| (path.clone(), digest.clone())).collect::<Properties>()
     };
     let (own_secrets, cluster_secrets) = (secrets_in(&import.secrets), secrets_in(&cluster.secrets));
     let secret_differences = properties::differences(&own_secrets, &cluster_secrets);
@@ -99,12 +99,12 @@ pub(super) fn add(
     if !tuning.is_empty() {
         warnings.push(format!(
             "the cluster's settings for storage {id} will apply to new volumes and transfers ({})",
-            Vec::from_iter(tuning.iter().map(describe)).join("; ")
+            tuning.iter().map(describe).collect::<Vec<_>>().join("; ")
         ));
     }
     if let (Some(before), Some(after)) = (own_section.contents(), extended.contents()) {
         let missing = before.into_iter().filter(|content| !allows_content(after.iter().copied(), content));
-        let missing = Vec::from_iter(missing).join(", ");
+        let missing = missing.collect::<Vec<_>>().join(", ");
         warnings.extend((!missing.is_empty()).then(|| {
             format!(
                 "the cluster's storage {id} lacks the content types {missing}: existing files of these types are \
@@ -125,8 +125,8 @@ fn upsert(cluster: &mut ClusterResources, storage: Storage) {
 }
 
 fn describe_conflict(id: &str, settings: &[Difference<'_>], secrets: &[Difference<'_>]) -> String {
-    let descriptions =
-        Vec::from_iter(settings.iter().map(describe).chain(secrets.iter().map(Difference::describe_key)));
+    let descriptions: Vec<_> =
+        settings.iter().map(describe).chain(secrets.iter().map(Difference::describe_key)).collect();
     let is_same_location = settings
         .iter()
         .all(|difference| difference.key == RETENTION || contains_key(CREDENTIALS, difference.key));
@@ -159,7 +159,7 @@ pub(super) fn extended(
     let has_content_setting = existing.value("content").or(own_section.value("content")).is_some();
     let Some(mut contents) = existing.contents().filter(|_| has_content_setting) else { return storage };
     let missing = required.iter().filter(|content| !allows_content(contents.iter().copied(), content));
-    let missing = Vec::from_iter(missing.map(String::as_str));
+    let missing: Vec<_> = missing.map(String::as_str).collect();
     if missing.is_empty() {
         return storage;
     }
@@ -251,7 +251,7 @@ fn replace_secrets(storage_cfg: &str, replacement: impl Fn(&str) -> String) -> S
         None if line.trim().contains('\r') => "# (hidden)".to_owned(),
         _ => line.to_owned(),
     };
-    Vec::from_iter(storage_cfg.split('\n').map(redact_line)).join("\n")
+    storage_cfg.split('\n').map(redact_line).collect::<Vec<_>>().join("\n")
 }
 
 fn contains_key(keys: &str, key: &str) -> bool {

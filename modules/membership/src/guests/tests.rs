@@ -11,7 +11,7 @@ const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent iso,backup\n\n";
 fn fake_node(name: &str, guests: &[(u32, &str)], files: &[(&str, &str)]) -> Fake {
     let fake = Fake::standalone(name, "10.88.0.12");
     let ids = guests.iter().map(|(vmid, _)| (vmid.to_string(), json!({"node": name, "type": "qemu"})));
-    fake.write("/etc/pve/.vmlist", json!({"ids": serde_json::Map::from_iter(ids)}).to_string());
+    fake.write("/etc/pve/.vmlist", json!({"ids": ids.collect::<serde_json::Map<_, _>>()}).to_string());
     for (vmid, config) in guests {
         fake.write(&format!("/etc/pve/nodes/{name}/qemu-server/{vmid}.conf"), config);
     }

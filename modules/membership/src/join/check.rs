@@ -213,7 +213,7 @@ pub fn readiness(
         cluster.join_locks.iter().filter(|lock| lock.blocks(name, cluster.now)).map(|lock| &lock.node);
     let lock_holders: Vec<String> = lock_holders.cloned().collect();
     // A node that joins with a token or over SSH is pending without holding a lock, so both kinds can be ahead at once.
-    let pending = Vec::from_iter(membership.pending.iter().filter(|pending| *pending != name).cloned());
+    let pending: Vec<_> = membership.pending.iter().filter(|pending| *pending != name).cloned().collect();
     decide(&membership.after_joining(&[&lock_holders[..], &pending].concat()))?;
     let blocking_nodes = if lock_holders.is_empty() { pending } else { lock_holders };
     Ok(match (blocking_nodes.is_empty(), cluster.has_node(name)) {

@@ -238,8 +238,9 @@ impl Operation for Request {
                 snapshot.take(&ACCESS_FILES)?;
                 snapshot.take(&SYSTEM_FILES)?;
                 snapshot.take(&[PVE_KEYS])?;
-                snapshot
-                    .take(&Vec::from_iter(local_config::own_files(&self.node).iter().map(String::as_str)))?;
+                snapshot.take(
+                    &local_config::own_files(&self.node).iter().map(String::as_str).collect::<Vec<_>>(),
+                )?;
                 Ok(((), "corosync, sshd and root SSH files".to_owned()))
             })?;
             run.step("keep root's keys on this node", |run| {

@@ -105,7 +105,7 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
     );
     if membership.is_quorate {
         let running = quorumtool::query(node, Duration::from_secs(10))?.unwrap_or_default().quorum;
-        let pending = Vec::from_iter(membership.pending.iter().cloned());
+        let pending: Vec<_> = membership.pending.iter().cloned().collect();
         let missing = [membership.offline_members(), pending.clone()].concat();
         ensure!(
             !conf_guard::is_quorum_forced(&conf, &running, &pending),

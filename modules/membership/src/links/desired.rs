@@ -39,7 +39,7 @@ pub fn desired_links(
         return Err(vec![format!(
             "the inventory specifies no links, but the cluster has links {:?}: specify the links to keep, with \
              pve_link0 and so on",
-            Vec::from_iter(running.keys())
+            running.keys().collect::<Vec<_>>()
         )]);
     }
     // Link 0 is kept even if the inventory does not specify it.
@@ -107,8 +107,8 @@ fn desired_link(
 /// cannot change while corosync is running (corosync.conf(5)).
 fn address_family_problem(conf: &CorosyncConf, number: u8, link: &ClusterLink) -> Option<String> {
     let addresses = link.addresses.values().filter_map(|address| address.parse::<IpAddr>().ok());
-    let families =
-        BTreeSet::from_iter(addresses.map(|address| if address.is_ipv4() { "ipv4" } else { "ipv6" }));
+    let families: BTreeSet<_> =
+        addresses.map(|address| if address.is_ipv4() { "ipv4" } else { "ipv6" }).collect();
     let ip_version = conf.totem()?.value("ip_version").filter(|version| ["ipv4", "ipv6"].contains(version));
     match (Vec::from_iter(families).as_slice(), ip_version) {
         ([_, _], _) => Some(format!(

@@ -40,9 +40,11 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
         bail!(problem);
     }
     let MembershipState { nodes, online, is_quorate, .. } = MembershipState::query(node, &conf)?;
-    let offline = Vec::from_iter(
-        nodes.iter().map(|conf_node| conf_node.name.as_str()).filter(|name| !online.contains(*name)),
-    );
+    let offline: Vec<_> = nodes
+        .iter()
+        .map(|conf_node| conf_node.name.as_str())
+        .filter(|name| !online.contains(*name))
+        .collect();
     ensure!(
         offline.is_empty(),
         "offline members ({}) would miss the change: bring all members online first (see sddc.pve.recover)",
@@ -50,7 +52,7 @@ pub fn inspect(node: &Node, cluster_name: &str) -> anyhow::Result<LinkStatus> {
     );
     ensure!(is_quorate, "the cluster has no quorum: run sddc.pve.recover");
     super::ensure_deliverable(node)?;
-    let versions = Vec::from_iter(cmapctl::loaded(node, TOOL_TIMEOUT)?.config_versions.into_values());
+    let versions: Vec<_> = cmapctl::loaded(node, TOOL_TIMEOUT)?.config_versions.into_values().collect();
     ensure!(
         versions.len() == nodes.len() && versions.iter().all(|version| *version == versions[0]),
         "the members are running different versions of corosync.conf: run sddc.pve.recover"
@@ -111,7 +113,7 @@ fn unreachable_peers(link: &Link, member: &ConfNode, nodes: &[ConfNode]) -> Opti
         other.nodeid == member.nodeid
             || link.peers.iter().any(|peer| peer.nodeid == other.nodeid && peer.connected)
     };
-    let names =
-        Vec::from_iter(nodes.iter().filter(|other| !is_reachable(other)).map(|other| other.name.as_str()));
+    let names: Vec<_> =
+        nodes.iter().filter(|other| !is_reachable(other)).map(|other| other.name.as_str()).collect();
     (!names.is_empty()).then(|| format!("{} cannot reach {}", member.name, names.join(", ")))
 }

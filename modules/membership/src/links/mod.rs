@@ -153,8 +153,8 @@ impl Request {
                 && !current.contains_key(number)
                 && !link.settings.is_empty()
             {
-                let settings =
-                    Vec::from_iter(link.settings.iter().map(|(key, value)| format!("{key}: {value}")));
+                let settings: Vec<_> =
+                    link.settings.iter().map(|(key, value)| format!("{key}: {value}")).collect();
                 run.warn(format!(
                     "link {number} was removed together with its settings ({}): once the link has been added again, \
                      make sure that its interface section in /etc/pve/corosync.conf has them",
@@ -262,7 +262,8 @@ impl Request {
             let failures =
                 status.failures.iter().filter(|(link, _)| added_link.is_none_or(|number| number == *link));
             let is_connected = added_link.map_or(!working.is_empty(), |number| working.contains(&number));
-            (!is_connected).then(|| Vec::from_iter(failures.map(|(_, failure)| failure.as_str())).join("; "))
+            (!is_connected)
+                .then(|| failures.map(|(_, failure)| failure.as_str()).collect::<Vec<_>>().join("; "))
         })
     }
 

@@ -34,7 +34,7 @@ pub fn plan(
         .iter()
         .filter_map(DesiredNode::facts)
         .filter_map(|facts| Some((facts, facts.cluster.as_ref()?)));
-    let members = Vec::from_iter(members.filter(|(_, cluster)| cluster.name == cluster_name));
+    let members: Vec<_> = members.filter(|(_, cluster)| cluster.name == cluster_name).collect();
     let sees_all =
         |cluster: &ClusterConfig| cluster.nodes.iter().all(|conf_node| conf_node.online == Some(true));
     let Some((_, newest)) = members.iter().max_by_key(|(_, cluster)| cluster.config_version) else {
@@ -54,7 +54,7 @@ pub fn plan(
     }
     let partitions =
         members.iter().filter_map(|(facts, _)| facts.quorum.as_ref()).filter(|quorum| quorum.quorate);
-    if BTreeSet::from_iter(partitions.map(|quorum| &quorum.members)).len() > 1 {
+    if partitions.map(|quorum| &quorum.members).collect::<BTreeSet<_>>().len() > 1 {
         problems.push(
             "two partitions have quorum, and one would lose its changes to /etc/pve: run sddc.pve.recover"
                 .to_owned(),

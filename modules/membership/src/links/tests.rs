@@ -16,7 +16,7 @@ fn links(networks: &[(u8, u8)]) -> Links {
 fn planned_changes(running: &[(u8, u8)], working: &[u8], desired: &[(u8, u8)]) -> String {
     let running = ActiveLinks { links: links(running), working: working.iter().copied().collect() };
     match running.changes(&links(desired)) {
-        Ok(changes) => Vec::from_iter(changes.iter().map(Change::to_string)).join(", "),
+        Ok(changes) => changes.iter().map(Change::to_string).collect::<Vec<_>>().join(", "),
         Err(error) => error.to_string(),
     }
 }
@@ -47,7 +47,7 @@ fn last_working_link_is_never_removed() {
 fn every_transition_keeps_a_working_link_and_never_changes_an_address_in_place() {
     let link_sets: Vec<Links> = (1..27_u8)
         .map(|code| (0..3).map(move |number| (number, code / 3_u8.pow(number.into()) % 3)))
-        .map(|networks| links(&Vec::from_iter(networks.filter(|(_, network)| *network > 0))))
+        .map(|networks| links(&networks.filter(|(_, network)| *network > 0).collect::<Vec<_>>()))
         .collect();
     for (start, target) in
         link_sets.iter().flat_map(|start| link_sets.iter().map(move |target| (start, target)))

@@ -151,9 +151,9 @@ fn simulate(
     let device_problems = if pauses_device { pause_device(request, &mut batch, plan) } else { Vec::new() };
     let nodes_with_guests =
         joiners.iter().filter(|node| node.facts().is_some_and(|facts| !facts.guests.is_empty()));
-    let nodes_with_guests = Vec::from_iter(nodes_with_guests.map(|node| node.name.as_str())).join(",");
+    let nodes_with_guests = nodes_with_guests.map(|node| node.name.as_str()).collect::<Vec<_>>().join(",");
     // A node with an unfinished join is finished or rolled back before any other node is admitted.
-    let unfinished = Vec::from_iter(unfinished.iter().map(|name| (*name).to_owned()));
+    let unfinished: Vec<_> = unfinished.iter().map(|name| (*name).to_owned()).collect();
     let cluster = primary.facts().and_then(|facts| facts.cluster.as_ref());
     let conf_refusals = cluster.map(|cluster| conf_guard::refusals(cluster, &unfinished)).unwrap_or_default();
     for node in joiners {
@@ -290,7 +290,7 @@ fn pause_device(request: &Request, batch: &mut Batch, plan: &mut Plan) -> Vec<St
             && request.nodes.iter().any(|node| node.name == *name && node.facts().is_some())
     };
     let names = batch.before.nodes.iter().map(|entry| entry.name.as_str());
-    let missing = Vec::from_iter(names.filter(|name| !is_available(name))).join(", ");
+    let missing = names.filter(|name| !is_available(name)).collect::<Vec<_>>().join(", ");
     let mut problems = Vec::new();
     if !missing.is_empty() {
         problems.push(format!(

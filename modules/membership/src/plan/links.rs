@@ -68,7 +68,8 @@ pub(super) fn inventory_problems(request: &Request) -> Vec<String> {
         let links = node.addresses();
         request.link_networks.iter().all(|(number, _)| links.contains_key(number))
     };
-    let mut problems = inventory::problems(&Vec::from_iter(request.nodes.iter().filter(is_known).cloned()));
+    let mut problems =
+        inventory::problems(&request.nodes.iter().filter(is_known).cloned().collect::<Vec<_>>());
     if existing_cluster(request).is_some() {
         problems.retain(|problem| !problem.ends_with("all nodes need the same links"));
     }
@@ -146,7 +147,7 @@ fn own_address(
     members: &BTreeMap<String, String>,
     links: &[LinkAddress],
 ) -> Result<String, String> {
-    let mut candidates = addresses_near(facts, &Vec::from_iter(members.values()));
+    let mut candidates = addresses_near(facts, &members.values().collect::<Vec<_>>());
     candidates.retain(|candidate| !links.iter().any(|link| addresses_equal(&link.address, candidate)));
     let example = members.iter().next().map(|(name, address)| format!(", on which {name} has {address}"));
     let network = format!("the network of the cluster's link {number}{}", example.unwrap_or_default());

@@ -102,7 +102,7 @@ pub(super) fn has_joining_nodes(context: &Context<'_>) -> bool {
 
 pub(super) fn no_replication(context: &Context<'_>) -> anyhow::Result<Finding> {
     let jobs = replication::jobs(&context.node.read_bytes(replication::JOBS)?.unwrap_or_default());
-    let jobs = Vec::from_iter(jobs.into_iter().map(|job| format!("local: {}", job.id)));
+    let jobs: Vec<_> = jobs.into_iter().map(|job| format!("local: {}", job.id)).collect();
     match (jobs.is_empty(), context.purpose) {
         (true, _) => Finding::passed("no replication jobs"),
         (false, Purpose::Join) => Finding::failed(

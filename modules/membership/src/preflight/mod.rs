@@ -125,7 +125,7 @@ pub fn run(
     };
     selection.ensure_known(CHECKS)?;
     let context = Context { node, facts, requirements, purpose, timeout };
-    let checks = Vec::from_iter(selection.selected(CHECKS));
+    let checks: Vec<_> = selection.selected(CHECKS).collect();
     let mut findings = node.parallel_map(&checks, checks.len(), |check| selection.run_one(check, &context));
     for finding in findings.iter_mut().filter(|finding| requirements.advisory.contains(&finding.id.as_str()))
     {

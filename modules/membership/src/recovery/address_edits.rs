@@ -46,9 +46,15 @@ impl<'a> AddressEdits<'a> {
     /// Makes the next step a command on `member` that applies all corrections at once, because pmxcfs distributes every
     /// version of the file. Each substitution matches only within the block that has the node's name.
     pub(super) fn advise(&self, problem: &mut Problem, member: &str) {
-        let substitutions = String::from_iter(self.edits.iter().map(|(name, number, address)| {
-            format!(r"s/\{{(?=[^}}]*^\s*name:\s*{name}\s)[^}}]*^\s*ring{number}_addr:\s*\K\S+/{address}/m; ")
-        }));
+        let substitutions: String = self
+            .edits
+            .iter()
+            .map(|(name, number, address)| {
+                format!(
+                    r"s/\{{(?=[^}}]*^\s*name:\s*{name}\s)[^}}]*^\s*ring{number}_addr:\s*\K\S+/{address}/m; "
+                )
+            })
+            .collect();
         problem.hint = format!("revert the edit, so that {self}");
         problem.run_on(
             member,
@@ -64,7 +70,7 @@ impl fmt::Display for AddressEdits<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let edits =
             self.edits.iter().map(|(name, number, address)| format!("{name} has {address} on link {number}"));
-        f.write_str(&Vec::from_iter(edits).join(", and "))
+        f.write_str(&edits.collect::<Vec<_>>().join(", and "))
     }
 }
 

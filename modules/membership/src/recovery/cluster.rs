@@ -31,7 +31,7 @@ impl<'a> Cluster<'a> {
         all_facts: &'a [&'a NodeFacts],
     ) -> Option<Self> {
         let members = all_facts.iter().filter_map(|facts| Some((*facts, facts.cluster.as_ref()?)));
-        let members = Vec::from_iter(members.filter(|(_, conf)| conf.name == name));
+        let members: Vec<_> = members.filter(|(_, conf)| conf.name == name).collect();
         // Prefer a member with a majority, then one with a forced quorum, then the newest configuration, then a member
         // that has completed its join, and finally one whose corosync is running.
         let (reference, conf) = members.iter().copied().max_by_key(|(facts, conf)| {
@@ -46,7 +46,7 @@ impl<'a> Cluster<'a> {
     /// Returns whether quorum was forced, and nodes that may still run corosync could have a quorum of their own.
     pub(super) fn is_forced(&self) -> bool {
         let left = self.all_facts.iter().filter(|facts| has_left(facts)).map(|facts| facts.node.clone());
-        self.has_quorum() && is_forced(self.reference, &Vec::from_iter(left))
+        self.has_quorum() && is_forced(self.reference, &left.collect::<Vec<_>>())
     }
 
     pub(super) fn has_quorum(&self) -> bool {
@@ -105,7 +105,7 @@ impl<'a> Cluster<'a> {
     /// Joins the names of the configured nodes whose IDs are in `ids`.
     pub(super) fn partition_name(&self, ids: &[u32]) -> String {
         let selected = self.conf.nodes.iter().filter(|conf_node| ids.contains(&conf_node.nodeid));
-        Vec::from_iter(selected.map(|conf_node| conf_node.name.as_str())).join("+")
+        selected.map(|conf_node| conf_node.name.as_str()).collect::<Vec<_>>().join("+")
     }
 }
 

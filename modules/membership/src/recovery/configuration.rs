@@ -94,8 +94,8 @@ fn check_addresses(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) -> bool {
         let loaded = conf.node(&facts.node).and_then(|conf_node| conf_node.config_version);
         conf.digest == cluster.conf.digest && loaded <= Some(conf.config_version)
     });
-    let stale =
-        Vec::from_iter(current.filter_map(|(facts, conf)| Some((*facts, *conf, conf.stale_address()?))));
+    let stale: Vec<_> =
+        current.filter_map(|(facts, conf)| Some((*facts, *conf, conf.stale_address()?))).collect();
     let Some((_, _, difference)) = stale.first() else { return false };
     if cluster.has_quorum() && cluster.conf.offline().is_empty() {
         let hint = "specify the addresses that the links should have in the inventory. They can be applied without \

@@ -34,15 +34,16 @@ impl FailedLinks {
             [number] => (format!("link {number}"), "is"),
             numbers => (format!("links {}", numbers.join(" and ")), "are"),
         };
-        let ends = BTreeSet::from_iter(pairs.iter().flatten().map(|name| (*name).clone()));
-        let common = Vec::from_iter(ends.iter().filter(|name| pairs.iter().all(|pair| pair.contains(name))));
+        let ends: BTreeSet<_> = pairs.iter().flatten().map(|name| (*name).clone()).collect();
+        let common: Vec<_> =
+            ends.iter().filter(|name| pairs.iter().all(|pair| pair.contains(name))).collect();
         if let [node] = common[..] {
             return Some(Self {
                 finding: format!("{links} on {node} {verb} down"),
                 nodes: [node.clone()].into(),
             });
         }
-        let pairs = Vec::from_iter(pairs.iter().map(|[first, second]| format!("{first} and {second}")));
+        let pairs: Vec<_> = pairs.iter().map(|[first, second]| format!("{first} and {second}")).collect();
         Some(Self { finding: format!("{links} {verb} down between {}", pairs.join(", ")), nodes: ends })
     }
 }

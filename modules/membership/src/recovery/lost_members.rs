@@ -90,7 +90,7 @@ pub fn plan(
             "no member of {cluster:?} is left: run sddc.pve.restore to rebuild the cluster from an archive"
         )]);
     };
-    let to_remove = Vec::from_iter(lost_names.iter().filter(|name| before.node(name).is_some()).cloned());
+    let to_remove: Vec<_> = lost_names.iter().filter(|name| before.node(name).is_some()).cloned().collect();
     if to_remove.is_empty() {
         return Ok(Plan { after: before.clone(), before });
     }

@@ -129,7 +129,7 @@ fn authkey_sources<'a>(cluster: &Cluster<'a>) -> Vec<&'a NodeFacts> {
         let has_key = facts.authkey_bytes.is_some() && facts.authkey_problem().is_none();
         has_key && facts.quorum.is_some() && (cluster.is_online(&facts.node) || !is_any_online)
     };
-    let candidates = Vec::from_iter(cluster.members.iter().map(|(facts, _)| *facts).filter(is_candidate));
+    let candidates: Vec<_> = cluster.members.iter().map(|(facts, _)| *facts).filter(is_candidate).collect();
     let rank = |facts: &NodeFacts| {
         let same_size = candidates.iter().filter(|other| other.authkey_bytes == facts.authkey_bytes);
         same_size.filter(|other| cluster.is_online(&other.node)).count()
@@ -215,12 +215,12 @@ fn check_services(diagnosis: &mut Diagnosis, facts: &NodeFacts) -> bool {
     // With a duplicate node ID, corosync does not start on any node.
     let has_duplicate = diagnosis.diagnoses.iter().any(|problem| problem.id == DUPLICATE_NODEID);
     let is_stopped = |unit: &&str| !is_active(facts, unit) && (*unit != "corosync" || !has_duplicate);
-    let stopped = Vec::from_iter(required_units(&facts.services).into_iter().filter(is_stopped));
+    let stopped: Vec<_> = required_units(&facts.services).into_iter().filter(is_stopped).collect();
     if stopped.is_empty() || facts.operation.is_some() {
         return false;
     }
     let finding = format!("services not running: {}", stopped.join(" "));
-    let masked = Vec::from_iter(stopped.iter().copied().filter(|unit| is_masked(facts, unit))).join(" ");
+    let masked = stopped.iter().copied().filter(|unit| is_masked(facts, unit)).collect::<Vec<_>>().join(" ");
     if let Some((cause, remedy)) =
         pmxcfs_down::start_problem(facts).filter(|_| stopped.contains(&"pve-cluster"))
     {

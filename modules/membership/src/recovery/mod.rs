@@ -104,13 +104,13 @@ pub fn diagnose(cluster: &str, nodes: &[DesiredNode]) -> Diagnosis {
 /// Returns the command that adds the inventory's standalone nodes to the cluster, and the names of those nodes.
 pub fn join_command(nodes: &[DesiredNode]) -> Option<(String, Command)> {
     let standalone = nodes.iter().filter_map(DesiredNode::facts);
-    let standalone = Vec::from_iter(standalone.filter(|facts| facts.state == ClusterState::Standalone));
+    let standalone: Vec<_> = standalone.filter(|facts| facts.state == ClusterState::Standalone).collect();
     let with_guests = standalone.iter().filter(|facts| !facts.guests.is_empty());
-    let playbook = match Vec::from_iter(with_guests.map(|facts| facts.node.as_str())).join(",") {
+    let playbook = match with_guests.map(|facts| facts.node.as_str()).collect::<Vec<_>>().join(",") {
         names if names.is_empty() => "sddc.pve.site".to_owned(),
         names => format!("sddc.pve.site -e pve_join_with_guests={names}"),
     };
-    let names = Vec::from_iter(standalone.iter().map(|facts| facts.node.as_str())).join(", ");
+    let names = standalone.iter().map(|facts| facts.node.as_str()).collect::<Vec<_>>().join(", ");
     (!names.is_empty()).then_some((names, Command::Playbook(playbook)))
 }
 
@@ -145,7 +145,7 @@ fn find_problems(cluster_name: &str, nodes: &[DesiredNode]) -> Diagnosis {
         non_members::report_unreachable(&mut diagnosis, cluster.as_ref(), &node.name);
     }
     for facts in &incomplete {
-        let reasons = Vec::from_iter(facts.unknown.values().map(String::as_str)).join("; ");
+        let reasons = facts.unknown.values().map(String::as_str).collect::<Vec<_>>().join("; ");
         let (finding, hint) = (
             format!("some facts are missing: {reasons}"),
             "correct these errors, or wait until the node is less busy if a command timed out",

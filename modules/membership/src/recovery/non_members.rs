@@ -174,7 +174,7 @@ fn advise_reset(problem: &mut Problem, cluster_name: &str, inventory: &[DesiredN
         return;
     };
     let guests = all_facts.into_iter().filter(|facts| !facts.leftovers.is_empty()).filter_map(guest_list);
-    let guests = Vec::from_iter(guests).join(",");
+    let guests = guests.collect::<Vec<_>>().join(",");
     "no member is left, so remove the leftovers. Each node keeps its guests".clone_into(&mut problem.hint);
     problem.run_playbook(if guests.is_empty() {
         format!("sddc.pve.reset -e pve_reset_confirm={cluster_name}")
@@ -289,7 +289,7 @@ fn advise_leaving(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFact
         cluster.members.iter().filter(|(member, _)| cluster.is_online(&member.node) && member.node != *name);
     let taken_over = members.flat_map(|(member, _)| &member.guests).map(|guest| guest.vmid);
     let taken_over = taken_over.filter(|vmid| facts.guests.iter().any(|guest| guest.vmid == *vmid));
-    let taken_over = Vec::from_iter(taken_over.map(|vmid| vmid.to_string())).join(", ");
+    let taken_over = taken_over.map(|vmid| vmid.to_string()).collect::<Vec<_>>().join(", ");
     match guest_list(facts) {
         _ if !cluster.has_quorum() => QUORUM_FIRST.clone_into(&mut problem.hint),
         Some(_) if !taken_over.is_empty() => {
@@ -322,6 +322,6 @@ fn advise_leaving(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFact
 
 /// Returns the IDs of the guests in the node's own /etc/pve, if it has any.
 fn guest_list(facts: &NodeFacts) -> Option<String> {
-    let ids = Vec::from_iter(facts.guests.iter().map(|guest| guest.vmid.to_string()));
+    let ids: Vec<_> = facts.guests.iter().map(|guest| guest.vmid.to_string()).collect();
     (!ids.is_empty()).then(|| ids.join(","))
 }

@@ -46,7 +46,8 @@ fn report_forced_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
         cluster.partition_name(online_ids(cluster.reference))
     );
     let problem = diagnosis.add(Action::Manual, "forced-quorum", "", finding, "follow the remedies below");
-    let silent = Vec::from_iter(cluster.conf.nodes.iter().filter(|conf_node| !is_alive(cluster, conf_node)));
+    let silent: Vec<_> =
+        cluster.conf.nodes.iter().filter(|conf_node| !is_alive(cluster, conf_node)).collect();
     if !silent.is_empty() {
         advise_powering_on(problem, &silent);
     }
@@ -59,7 +60,7 @@ fn is_alive(cluster: &Cluster<'_>, conf_node: &ClusterNode) -> bool {
 }
 
 fn advise_powering_on(problem: &mut Problem, silent: &[&ClusterNode]) {
-    let names = Vec::from_iter(silent.iter().map(|conf_node| conf_node.name.clone()));
+    let names: Vec<_> = silent.iter().map(|conf_node| conf_node.name.clone()).collect();
     problem.hint = format!(
         "power on {}, or repair the network. A node that is only cut off looks the same as a lost one, so be \
          careful. Only if you are certain that the loss is permanent, continue with the remaining members",
@@ -103,7 +104,7 @@ fn report_second_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>, other:
 
 fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
     let partitions = cluster.members.iter().map(|(facts, _)| cluster.partition_name(online_ids(facts)));
-    let partitions = BTreeSet::from_iter(partitions.filter(|partition| !partition.is_empty()));
+    let partitions: BTreeSet<_> = partitions.filter(|partition| !partition.is_empty()).collect();
     let finding = if partitions.is_empty() {
         "corosync is not running on any reachable member".to_owned()
     } else {
@@ -138,7 +139,7 @@ fn report_no_quorum(diagnosis: &mut Diagnosis, cluster: &Cluster<'_>) {
 
 /// Describes the failed links, as the end of a finding.
 fn failures(cluster: &Cluster<'_>) -> String {
-    let members = Vec::from_iter(cluster.members.iter().map(|(facts, _)| *facts));
+    let members: Vec<_> = cluster.members.iter().map(|(facts, _)| *facts).collect();
     let failed =
         FailedLinks::find(&members, |name| cluster.facts(name).is_some_and(|facts| facts.quorum.is_some()));
     failed.map(|failed| format!(": {}", failed.finding)).unwrap_or_default()

@@ -16,29 +16,29 @@ pub(super) const PLAYBOOK: &str = "sddc.pve.links";
 
 /// Makes a new link the next step, if the inventory has one or all members have an unused network in common.
 pub(super) fn advise(problem: &mut Problem, cluster: &Cluster<'_>) {
-    let nodes = Vec::from_iter(cluster.inventory.iter().map(|node| with_specified_links(node, cluster)));
+    let nodes: Vec<_> = cluster.inventory.iter().map(|node| with_specified_links(node, cluster)).collect();
     let plan =
         |networks: &[(u8, Network)]| reconnect::plan(&cluster.conf.name, &nodes, networks).ok().flatten();
     if let Some(plan) = plan(&[]) {
-        let changes = Vec::from_iter(plan.changes.iter().chain(&plan.later_changes).map(Change::to_string));
+        let changes: Vec<_> = plan.changes.iter().chain(&plan.later_changes).map(Change::to_string).collect();
         problem.hint = format!(
             "the inventory has a link that the cluster does not use yet, so apply it: {}. Guests keep running",
             changes.join(", ")
         );
         return problem.run_playbook(PLAYBOOK);
     }
-    let numbers =
-        BTreeSet::from_iter(cluster.conf.nodes.iter().flat_map(|entry| entry.links.keys().copied()));
+    let numbers: BTreeSet<_> =
+        cluster.conf.nodes.iter().flat_map(|entry| entry.links.keys().copied()).collect();
     let Some(free_number) = (1..=MAX_LINK).find(|number| !numbers.contains(number)) else { return };
     // `links` removes any link that is not specified, except for link 0.
     let existing = cluster.reference.links.iter().filter(|link| link.number != 0);
-    let existing =
-        Vec::from_iter(existing.filter_map(|link| Some((link.number, network_of(cluster, &link.address)?))));
+    let existing: Vec<_> =
+        existing.filter_map(|link| Some((link.number, network_of(cluster, &link.address)?))).collect();
     let networks = |spare: Network| [existing.clone(), vec![(free_number, spare)]].concat();
     let mut spares = unused_networks(cluster);
     spares.retain(|spare| plan(&networks(*spare)).is_some_and(|plan| plan.later_changes.is_empty()));
     let Some((spare, others)) = spares.split_first() else { return };
-    let others = match Vec::from_iter(others.iter().map(Network::to_string)).join(" or ") {
+    let others = match others.iter().map(Network::to_string).collect::<Vec<_>>().join(" or ") {
         others if others.is_empty() => others,
         others => format!(" (or {others})"),
     };
@@ -46,8 +46,8 @@ pub(super) fn advise(problem: &mut Problem, cluster: &Cluster<'_>) {
         ". If that takes time, add a link over {spare}{others}, and keep this setting in the inventory afterwards. \
          Guests keep running"
     ));
-    let networks =
-        Vec::from_iter(networks(*spare).iter().map(|(number, network)| format!("{number}: {network}")));
+    let networks: Vec<_> =
+        networks(*spare).iter().map(|(number, network)| format!("{number}: {network}")).collect();
     problem.run_playbook(format!("{PLAYBOOK} -e '{{pve_links: {{{}}}}}'", networks.join(", ")));
 }
 

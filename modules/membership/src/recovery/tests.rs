@@ -288,7 +288,7 @@ fn corosync_key_of_a_member_that_is_cut_off_is_never_copied() {
     let damaged = |name| NodeFacts { authkey_bytes: Some(0), ..member(name, &text, &["pve1", "pve2"]) };
     let cut_off = NodeFacts { authkey_bytes: Some(256), ..member("pve3", &text, &["pve3"]) };
     let diagnoses = diagnose_facts(vec![damaged("pve1"), damaged("pve2"), cut_off], &[]).diagnoses;
-    let about_keys = Vec::from_iter(diagnoses.iter().filter(|entry| entry.id == "authkey-differs"));
+    let about_keys: Vec<_> = diagnoses.iter().filter(|entry| entry.id == "authkey-differs").collect();
     assert_eq!(about_keys.len(), 2, "{diagnoses:?}");
     assert!(diagnoses.iter().all(|entry| !entry.remedy().contains("scp")), "{diagnoses:?}");
 }
@@ -449,7 +449,7 @@ fn quorum_remedy_comes_first_and_remove_is_not_advised_without_quorum() {
     // pve2 does not respond, and pve3 is not in the inventory.
     let diagnoses =
         diagnose_facts(vec![member("pve1", &golden::file_in(THREE_NODE_CONF), &[])], &["pve2"]).diagnoses;
-    let ids = Vec::from_iter(diagnoses.iter().map(|finding| finding.id));
+    let ids: Vec<_> = diagnoses.iter().map(|finding| finding.id).collect();
     assert_eq!(ids, ["no-quorum", "unreachable", "unknown-node"]);
     assert!(diagnoses.iter().all(|finding| !finding.remedy().contains("sddc.pve.remove")), "{diagnoses:?}");
 }

@@ -221,7 +221,7 @@ fn inspect_local_key_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(
     let local_keys = node.read(AUTHORIZED_KEYS)?.unwrap_or_default();
     let has_key = |text: &str, key: &str| text.lines().any(|line| root_keys::key_of(line) == Some(key));
     former_keys.retain(|former_key| has_key(&local_keys, &former_key.entry.key));
-    let dropped = Vec::from_iter(former_keys.iter().map(|former_key| former_key.entry.key.clone()));
+    let dropped: Vec<_> = former_keys.iter().map(|former_key| former_key.entry.key.clone()).collect();
 
     let mut other_key_files = String::new();
     for path in [root_keys::SHARED, OWN_KEYS, ROOT_KEY] {
@@ -230,8 +230,8 @@ fn inspect_local_key_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(
     let is_moved = |key: &str| !has_key(&other_key_files, key) && !dropped.iter().any(|other| other == key);
     let moved = local_keys.lines().filter(|line| root_keys::key_of(line).is_some_and(is_moved));
     let comments = moved.filter_map(root_keys::comment_of);
-    let moved =
-        Vec::from_iter(comments.map(|comment| if comment.is_empty() { "(no comment)" } else { comment }));
+    let moved: Vec<_> =
+        comments.map(|comment| if comment.is_empty() { "(no comment)" } else { comment }).collect();
 
     let mut notes = Vec::new();
     if !moved.is_empty() {
@@ -242,7 +242,7 @@ fn inspect_local_key_file(node: &Node, members: &[ConfNode]) -> anyhow::Result<(
         ));
     }
     if !former_keys.is_empty() {
-        let names = BTreeSet::from_iter(former_keys.iter().map(|former_key| former_key.node.as_str()));
+        let names: BTreeSet<_> = former_keys.iter().map(|former_key| former_key.node.as_str()).collect();
         notes.push(format!(
             "{AUTHORIZED_KEYS} has keys of the former members {}, which are dropped",
             Vec::from_iter(names).join(", ")

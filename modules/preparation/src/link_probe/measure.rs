@@ -177,8 +177,8 @@ fn diagnose_silent_paths(node: &Node, measurements: &mut [Measurement]) {
         .iter_mut()
         .filter(|measurement| measurement.is_silent() && is_undiagnosed(measurement.silence_reason))
         .collect();
-    let addresses =
-        Vec::from_iter(silent.iter().map(|measurement| SocketAddr::new(measurement.address, SSH_PORT)));
+    let addresses: Vec<_> =
+        silent.iter().map(|measurement| SocketAddr::new(measurement.address, SSH_PORT)).collect();
     let connect_results =
         node.parallel_map(&addresses, NETWORK_CONCURRENCY, |address| node.connect(*address, CONNECT_TIMEOUT));
     for (measurement, connect_result) in silent.iter_mut().zip(connect_results) {

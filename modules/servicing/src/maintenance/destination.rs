@@ -124,7 +124,7 @@ fn rejection_reason(
         )
     });
     let copy_not_allowed = (!copy_sizes.is_empty() && !request.local_disks).then(|| {
-        let ids = Vec::from_iter(copy_sizes.keys().copied()).join(", ");
+        let ids = copy_sizes.keys().copied().collect::<Vec<_>>().join(", ");
         let remedy = if candidate.facts.is_managed(candidate.guest) {
             ", and HA would copy them: set pve_maintenance_local_disks=true to allow this"
         } else {

@@ -39,11 +39,11 @@ fn is_same(file: &SectionFile, applied: &Value) -> bool {
     let as_text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let settings = |object: &Value| {
         let all = object.as_object().into_iter().flatten().filter(|(key, _)| *key != "type");
-        BTreeMap::from_iter(all.map(|(key, value)| (key.clone(), as_text(value))))
+        all.map(|(key, value)| (key.clone(), as_text(value))).collect::<BTreeMap<_, _>>()
     };
     let objects = applied["ids"].as_object().into_iter().flatten();
-    BTreeMap::from_iter(objects.map(|(id, object)| (id.clone(), settings(object))))
-        == BTreeMap::from_iter(file.sections().map(|section| (section.id.clone(), section.to_map())))
+    objects.map(|(id, object)| (id.clone(), settings(object))).collect::<BTreeMap<_, _>>()
+        == file.sections().map(|section| (section.id.clone(), section.to_map())).collect::<BTreeMap<_, _>>()
 }
 
 /// Lists the SDN objects with pending changes. The API is slow, so it is asked only about files that may differ from the

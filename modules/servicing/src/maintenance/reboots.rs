@@ -71,7 +71,7 @@ pub fn onboot_warning(node: &Node, own_name: &str) -> anyhow::Result<Option<Stri
     let running = running_guests(node, own_name)?;
     let recorded = Record::load_for(node, own_name, false)?.unwrap_or_default().stopped;
     guests.retain(|guest| !running.contains(&(guest.vmid, guest.kind)) && !recorded.contains(guest));
-    let names = Vec::from_iter(guests.iter().map(StoppedGuest::display_name)).join(", ");
+    let names = guests.iter().map(StoppedGuest::display_name).collect::<Vec<_>>().join(", ");
     Ok((!guests.is_empty()).then(|| {
         format!("a reboot of {own_name} starts guests that are now stopped ({names}): to prevent this, clear their option onboot")
     }))

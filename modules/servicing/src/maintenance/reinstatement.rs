@@ -111,7 +111,10 @@ pub(super) fn return_to_service(
         failed.is_empty(),
         "{own_name} is back in service, but some guests did not start: {}. Fix the cause and run again to start them and \
          migrate the other guests back. To leave them stopped, set pve_ignore_checks={GUEST_OFF}",
-        Vec::from_iter(failed.iter().map(|(guest, reason)| format!("{}: {reason}", guest.display_name())))
+        failed
+            .iter()
+            .map(|(guest, reason)| format!("{}: {reason}", guest.display_name()))
+            .collect::<Vec<_>>()
             .join("; ")
     );
     Ok(record.moved)

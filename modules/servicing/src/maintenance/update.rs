@@ -111,7 +111,7 @@ pub fn find_updates(node: &Node, timeout: Duration) -> anyhow::Result<PendingUpd
     {
         bail!("{problem}: {}", grub::INSTALL_DEVICE_REMEDY);
     }
-    let kernels = Vec::from_iter(changes.iter().filter_map(new_kernel));
+    let kernels: Vec<_> = changes.iter().filter_map(new_kernel).collect();
     // A new kernel does not boot if another one is pinned or newer.
     let next_kernel = reboot_required::next_kernel_with(node, &kernels)?;
     let booted =

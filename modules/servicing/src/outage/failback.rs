@@ -38,7 +38,7 @@ pub fn resources_failing_back(node: &Node, name: &str) -> anyhow::Result<Failbac
     }
     let (rules, online, held) = (config.placement(), online(node)?, held_for_other_nodes(node, "")?);
     let manager = ManagerStatus::read(node)?;
-    let available_nodes = Vec::from_iter(online.iter().map(String::as_str).chain([name]));
+    let available_nodes: Vec<_> = online.iter().map(String::as_str).chain([name]).collect();
     let (rules, mut node_of) = (RuleIndex::new(&rules), BTreeMap::<String, &str>::new());
     for (host, node_guests) in &guests {
         node_of.extend(node_guests.iter().map(|guest| (guest.vmid.to_string(), host.as_str())));
@@ -69,7 +69,7 @@ pub fn hold(node: &Node, name: &str, resources: &BTreeSet<String>) -> anyhow::Re
     if resources.is_empty() {
         return Ok(());
     }
-    let sids = Vec::from_iter(held_for(node, name)?.union(resources).cloned());
+    let sids: Vec<_> = held_for(node, name)?.union(resources).cloned().collect();
     node.create_private_dir(HELD_FAILBACK)?;
     node.write(&format!("{HELD_FAILBACK}/{name}"), (sids.join("\n") + "\n").as_bytes(), FileMode::Private)?;
     resources.iter().try_for_each(|sid| ha_manager::set(node, sid, &["--failback", "0"], TOOL_TIMEOUT))

@@ -80,7 +80,7 @@ pub fn run_step(node: &Node, step_args: &[String]) -> anyhow::Result<String> {
 pub fn obstacles(node: &Node) -> anyhow::Result<Vec<String>> {
     // The shutdown stops the guests anyway, and an interrupted one may still be doing so.
     let running = tasks::running(node)?.into_iter().filter(|task| !task.is_power_change());
-    let mut reasons = BTreeSet::from_iter(running.map(|task| format!("{task} is running")));
+    let mut reasons: BTreeSet<_> = running.map(|task| format!("{task} is running")).collect();
     let other_operation = operation::unfinished(node)?
         .filter(|journal| !["shutdown", start::KIND].contains(&journal.kind.as_str()));
     reasons.extend(other_operation.map(|journal| format!("{} is unfinished", journal.title())));
@@ -152,9 +152,8 @@ fn stop_jobs(node: &Node, own_name: &str) -> anyhow::Result<(Vec<StoppedGuest>, 
         node.run(&Cmd::new("vzdump", ["--stop"], TOOL_TIMEOUT))?;
         notes.push("a running backup was stopped".to_owned());
     }
-    let running_guests = Vec::from_iter(
-        running_guests(node, own_name)?.into_iter().map(|(vmid, kind)| StoppedGuest { vmid, kind }),
-    );
+    let running_guests: Vec<_> =
+        running_guests(node, own_name)?.into_iter().map(|(vmid, kind)| StoppedGuest { vmid, kind }).collect();
     Ok((running_guests, notes))
 }
 

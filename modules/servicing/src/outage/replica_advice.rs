@@ -29,7 +29,7 @@ pub(super) fn after_comparison(
         )];
     }
     match &comparison.verdict {
-        Verdict::NoneNewer => Vec::from_iter(comparison.jobs.iter().filter_map(|(job, reason)| {
+        Verdict::NoneNewer => comparison.jobs.iter().filter_map(|(job, reason)| {
             Some(format!(
                 "replication job {} of {name} stays disabled, because it is unknown whether {} has a newer copy: {}. \
                  {MANUAL}",
@@ -37,7 +37,7 @@ pub(super) fn after_comparison(
                 job.target,
                 reason.as_ref()?
             ))
-        })),
+        }).collect::<Vec<_>>(),
         Verdict::NewestOn(target) if can_fail_over => {
             vec![format!("{held}: {target} has a newer copy of its disks. To use that copy, {}", fail_over(guest))]
         }
@@ -108,7 +108,7 @@ pub(super) fn for_missing_disk(
         _ => comparison.jobs.iter().find_map(|(_, reason)| reason.as_ref()),
     };
     let Some(reason) = reason else { return String::new() };
-    let replicas = String::from_iter(comparison.replicas.iter().map(|replica| describe(replica) + ". "));
+    let replicas: String = comparison.replicas.iter().map(|replica| describe(replica) + ". ").collect();
     let choice = if is_managed || replicas.is_empty() {
         String::new()
     } else {

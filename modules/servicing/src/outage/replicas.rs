@@ -64,27 +64,30 @@ pub fn compare(
     for job in &mut jobs {
         job.target = job.target_from(own_name).to_owned();
     }
-    let names = BTreeSet::from_iter(jobs.iter().map(|job| job.target.as_str()).chain([own_name]));
-    let listings = Listings::from_iter(names.into_iter().map(|name| {
-        let datasets = if is_lost && name == own_name {
-            Ok(storages
-                .iter()
-                .filter_map(|storage| Some((storage.zfs_pool()?.to_owned(), Dataset::default())))
-                .collect())
-        } else {
-            zfs::list(node, name, &storages).map(|mut datasets| {
-                guests
+    let names: BTreeSet<_> = jobs.iter().map(|job| job.target.as_str()).chain([own_name]).collect();
+    let listings: Listings = names
+        .into_iter()
+        .map(|name| {
+            let datasets = if is_lost && name == own_name {
+                Ok(storages
                     .iter()
-                    .for_each(|guest| zfs::forget_housekeeping(node, name, &mut datasets, guest.vmid));
-                datasets
-            })
-        };
-        (name.to_owned(), datasets.map_err(|error| format!("{error:#}")))
-    }));
+                    .filter_map(|storage| Some((storage.zfs_pool()?.to_owned(), Dataset::default())))
+                    .collect())
+            } else {
+                zfs::list(node, name, &storages).map(|mut datasets| {
+                    guests
+                        .iter()
+                        .for_each(|guest| zfs::forget_housekeeping(node, name, &mut datasets, guest.vmid));
+                    datasets
+                })
+            };
+            (name.to_owned(), datasets.map_err(|error| format!("{error:#}")))
+        })
+        .collect();
     let mut comparisons = BTreeMap::new();
     for guest in guests {
         let config = guests::config(node, own_name, guest.kind, guest.vmid)?;
-        let own_jobs = Vec::from_iter(jobs.iter().filter(|job| job.vmid == guest.vmid));
+        let own_jobs: Vec<_> = jobs.iter().filter(|job| job.vmid == guest.vmid).collect();
         let subject = Subject { vmid: guest.vmid, config: &config, own_name, storages: &storages };
         let comparison = subject.compare(&own_jobs, &listings);
         if comparison.has_lost_job || !comparison.jobs.is_empty() {
@@ -146,7 +149,7 @@ impl Subject<'_> {
     }
 
     fn verdict(&self, own: &Disks<'_>, others: &BTreeMap<&str, Disks<'_>>, unknown: Option<&str>) -> Verdict {
-        let ahead = Vec::from_iter(others.iter().filter(|(_, disks)| has_data_missing_from(disks, own)));
+        let ahead: Vec<_> = others.iter().filter(|(_, disks)| has_data_missing_from(disks, own)).collect();
         let Some((first, _)) = ahead.first() else {
             return self.mixed_runs(own).map_or(Verdict::NoneNewer, Verdict::Ambiguous);
         };
@@ -167,7 +170,7 @@ impl Subject<'_> {
             Some((name, _)) => Verdict::NewestOn((**name).to_owned()),
             None => Verdict::Ambiguous(format!(
                 "none of the copies on {} and {} has all the data of the others",
-                Vec::from_iter(ahead.iter().map(|(name, _)| **name)).join(", "),
+                ahead.iter().map(|(name, _)| **name).collect::<Vec<_>>().join(", "),
                 self.own_name
             )),
         }

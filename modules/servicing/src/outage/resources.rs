@@ -44,9 +44,10 @@ pub(super) fn waiting_for_lrm(node: &Node, own_name: &str) -> anyhow::Result<Vec
 /// Returns the HA guests whose request state satisfies `matches`.
 pub(super) fn guests_in_state(node: &Node, matches: impl Fn(&str) -> bool) -> anyhow::Result<BTreeSet<u32>> {
     let mut resources = ha::Config::read(node)?.resources;
-    let held = Vec::from_iter(
-        restored::resources(node)?.into_iter().filter(|held| resources.iter().all(|live| live.id != held.id)),
-    );
+    let held: Vec<_> = restored::resources(node)?
+        .into_iter()
+        .filter(|held| resources.iter().all(|live| live.id != held.id))
+        .collect();
     resources.extend(held);
     Ok(guest_ids(&resources, matches))
 }

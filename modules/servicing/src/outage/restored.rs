@@ -108,7 +108,7 @@ fn merge(path: &str, held: &[u8], current: &[u8]) -> Vec<u8> {
         let added = current
             .lines()
             .filter(|line| line.contains(" root ") && !held.lines().any(|held_line| held_line == *line));
-        return encode(&String::from_iter(held.lines().chain(added).flat_map(|line| [line, "\n"])));
+        return encode(&held.lines().chain(added).flat_map(|line| [line, "\n"]).collect::<String>());
     }
     let [mut merged, current] =
         [held, current].map(|bytes| SectionFile::from_bytes(Dialect::of(path), bytes));

@@ -61,11 +61,10 @@ impl Selection {
 
     fn add_guests_after_reinstallation(&mut self, node: &Node, own_name: &str) -> anyhow::Result<()> {
         let local_guests = observe::all_guests(node)?.remove(own_name).unwrap_or_default();
-        let local_guests = Vec::from_iter(
-            local_guests
-                .iter()
-                .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) }),
-        );
+        let local_guests: Vec<_> = local_guests
+            .iter()
+            .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) })
+            .collect();
         let managed = resources::managed_guests(node)?;
         let is_restored = restored::is_held(node)?;
         let incomplete = disks::guests_with_missing_disks(node, own_name, &local_guests)?;

@@ -89,7 +89,7 @@ impl Operation for Request {
             }
             shutdown.notes.drain(..).for_each(|note| run.warn(note));
         }
-        Ok(json!({ "members": Vec::from_iter(shutdown.members.keys()) }))
+        Ok(json!({ "members": shutdown.members.keys().collect::<Vec<_>>() }))
     }
 }
 
@@ -97,12 +97,12 @@ impl Operation for Request {
 pub fn find_problems(node: &Node) -> anyhow::Result<Vec<String>> {
     let (mut problems, online_members) = (Vec::new(), online(node)?);
     if let Some(conf) = observe::shared_conf(node)? {
-        let offline = Vec::from_iter(
-            conf.nodes()
-                .into_iter()
-                .map(|member_node| member_node.name)
-                .filter(|name| !online_members.contains(name)),
-        );
+        let offline: Vec<_> = conf
+            .nodes()
+            .into_iter()
+            .map(|member_node| member_node.name)
+            .filter(|name| !online_members.contains(name))
+            .collect();
         problems.extend((!offline.is_empty()).then(|| {
             format!("these nodes are not online and may be running guests: {}", offline.join(", "))
         }));
@@ -220,7 +220,7 @@ impl<'n> Shutdown<'n> {
         }
         let program = operation::program_path();
         let command = [program.as_str(), member::COMMAND].into_iter().chain(args.iter().map(String::as_str));
-        self.ssh(name, &Vec::from_iter(command), timeout)
+        self.ssh(name, &command.collect::<Vec<_>>(), timeout)
     }
 
     fn ssh(&self, name: &str, command: &[&str], timeout: Duration) -> anyhow::Result<String> {
@@ -234,7 +234,7 @@ impl<'n> Shutdown<'n> {
         &mut self,
         work: impl Fn(&Self, &str) -> anyhow::Result<String> + Sync,
     ) -> BTreeMap<String, String> {
-        let names = Vec::from_iter(self.members.keys());
+        let names: Vec<_> = self.members.keys().collect();
         let responses =
             self.node.parallel_map(&names, names.len(), |name| ((*name).clone(), work(self, name)));
         let mut failed = BTreeMap::new();
@@ -250,9 +250,9 @@ impl<'n> Shutdown<'n> {
     }
 
     fn ensure_no_failures(&self, failed: &BTreeMap<String, String>) -> anyhow::Result<String> {
-        let reasons = Vec::from_iter(failed.iter().map(|(name, reason)| format!("{name}: {reason}")));
+        let reasons: Vec<_> = failed.iter().map(|(name, reason)| format!("{name}: {reason}")).collect();
         ensure!(reasons.is_empty(), "{}", reasons.join("; "));
-        Ok(Vec::from_iter(self.members.keys().map(String::as_str)).join(", "))
+        Ok(self.members.keys().map(String::as_str).collect::<Vec<_>>().join(", "))
     }
 
     fn check_members(&mut self) -> anyhow::Result<String> {
@@ -372,8 +372,8 @@ impl<'n> Shutdown<'n> {
                     let longest = longest_wait(node, name, *order).unwrap_or(timeout);
                     timeout.min(longest.saturating_add(TOOL_TIMEOUT / 2)) + TOOL_TIMEOUT / 2
                 };
-                let recipients =
-                    Vec::from_iter(names.iter().filter(|name| !failed.contains_key(*name)).cloned());
+                let recipients: Vec<_> =
+                    names.iter().filter(|name| !failed.contains_key(*name)).cloned().collect();
                 failed.extend(self.run_on_all_members(|shutdown, name| {
                     if recipients.iter().any(|other| other == name) {
                         shutdown.run_on_member(name, &args, patience(name))
@@ -428,14 +428,19 @@ impl<'n> Shutdown<'n> {
                         && !powers_off_last(other)
                 }
             };
-            let predecessors =
-                Vec::from_iter(self.members.keys().filter(powers_off_earlier).map(String::as_str)).join(",");
+            let predecessors = self
+                .members
+                .keys()
+                .filter(powers_off_earlier)
+                .map(String::as_str)
+                .collect::<Vec<_>>()
+                .join(",");
             let timeout = if powers_off_last(name) { remaining * 3 / 4 } else { remaining / 2 };
             // "-" stands for an empty list, and cannot be a node name.
             ["off", &timeout.as_secs().to_string(), if predecessors.is_empty() { "-" } else { &predecessors }]
                 .map(str::to_owned)
         };
-        let args = BTreeMap::from_iter(self.members.keys().map(|name| (name.clone(), args_for(name))));
+        let args: BTreeMap<_, _> = self.members.keys().map(|name| (name.clone(), args_for(name))).collect();
         let mut failed = self.run_on_all_members(|shutdown, name| {
             if name != shutdown.own_name && shutdown.is_prepared(name) {
                 shutdown.run_on_member(name, &args[name], TOOL_TIMEOUT / 2)

@@ -90,7 +90,7 @@ impl Operation for Request {
         run.step("prepare the node", |run| self.prepare(run).map(|()| ((), String::new())))?;
         let storage_deadline = Deadline::after(node, self.storage_timeout);
         let mut failures = starting::start_all(run, &self.own, &hold.guests, self.storage_timeout)?;
-        let failed_guests = Vec::from_iter(failures.iter().map(|(guest, _)| guest.clone()));
+        let failed_guests: Vec<_> = failures.iter().map(|(guest, _)| guest.clone()).collect();
         let mut is_held = hold.awaits_user;
         if !is_held {
             let unready = starting::await_ha_guests(node, &self.own, storage_deadline)?;
@@ -123,11 +123,10 @@ impl Operation for Request {
             self.release_cluster(run).map(|waiting| (waiting, String::new()))
         });
         if !failures.is_empty() {
-            let reasons = Vec::from_iter(
-                failures
-                    .iter()
-                    .map(|(guest, reason)| format!("{} is not running: {reason}", guest.display_name())),
-            );
+            let reasons: Vec<_> = failures
+                .iter()
+                .map(|(guest, reason)| format!("{} is not running: {reason}", guest.display_name()))
+                .collect();
             release_result
                 .unwrap_or_else(|error| Some(format!("{error:#}")))
                 .into_iter()
@@ -135,13 +134,13 @@ impl Operation for Request {
             bail!(
                 "{}. Fix the cause and run sddc.pve.start again, or skip these guests with pve_start_skip={}",
                 reasons.join("; "),
-                Vec::from_iter(failures.iter().map(|(guest, _)| guest.vmid.to_string())).join(",")
+                failures.iter().map(|(guest, _)| guest.vmid.to_string()).collect::<Vec<_>>().join(",")
             );
         }
         let waiting = release_result?;
         AT_BOOT.clear(node)?;
         Ok(
-            json!({ "started": Vec::from_iter(hold.guests.iter().map(|guest| guest.vmid)), "waiting": waiting }),
+            json!({ "started": hold.guests.iter().map(|guest| guest.vmid).collect::<Vec<_>>(), "waiting": waiting }),
         )
     }
 }
@@ -396,12 +395,12 @@ pub(super) fn is_booting(node: &Node) -> anyhow::Result<bool> {
 fn missing_members_and_osds(node: &Node) -> anyhow::Result<Vec<String>> {
     let Some(hold) = Hold::load(node)? else { return Ok(Vec::new()) };
     let online_members = online(node)?;
-    let mut missing = Vec::from_iter(
-        hold.members
-            .iter()
-            .filter(|name| !online_members.contains(name))
-            .map(|name| format!("{name} is not online")),
-    );
+    let mut missing: Vec<_> = hold
+        .members
+        .iter()
+        .filter(|name| !online_members.contains(name))
+        .map(|name| format!("{name} is not online"))
+        .collect();
     if hold.osds > 0 {
         missing.extend(match ceph::osds_up(node) {
             Ok(osds_up) if osds_up < hold.osds => {

@@ -114,12 +114,11 @@ pub(super) fn start_all(
     let has_stopped = |guest: &&StoppedGuest| {
         local_guests.contains(&guest.vmid) && !running_now.contains(&(guest.vmid, guest.kind))
     };
-    let stopped = Vec::from_iter(
-        guests_to_start
-            .iter()
-            .filter(has_stopped)
-            .filter(|guest| failures.iter().all(|(other, _)| other != *guest)),
-    );
+    let stopped: Vec<_> = guests_to_start
+        .iter()
+        .filter(has_stopped)
+        .filter(|guest| failures.iter().all(|(other, _)| other != *guest))
+        .collect();
     failures.extend(
         stopped.into_iter().map(|guest| (guest.clone(), "it stopped again after it was started".to_owned())),
     );

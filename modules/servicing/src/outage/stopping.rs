@@ -62,8 +62,8 @@ impl<'n> GuestShutdown<'n> {
     /// Shuts all guests down, and forcibly stops those that are still running at the deadline.
     pub(super) fn shut_down_all(&mut self) -> anyhow::Result<()> {
         let (node, deadline) = (self.node, self.deadline);
-        let orders =
-            BTreeSet::from_iter(self.running(|_| true)?.iter().map(|guest| guest.config.startup.order()));
+        let orders: BTreeSet<_> =
+            self.running(|_| true)?.iter().map(|guest| guest.config.startup.order()).collect();
         if orders.is_empty() {
             return Ok(());
         }
@@ -167,7 +167,7 @@ impl<'n> GuestShutdown<'n> {
         node.parallel_map(overdue, MAX_PARALLEL, |Guest { id, config }| {
             guests::stop(node, id.kind, id.vmid, config.lock.is_some()).is_ok()
         });
-        let remaining = Vec::from_iter(self.running(|_| true)?.into_iter().map(|guest| guest.id));
+        let remaining: Vec<_> = self.running(|_| true)?.into_iter().map(|guest| guest.id).collect();
         for Guest { id, .. } in overdue.iter().filter(|guest| !remaining.contains(&guest.id)) {
             self.notes.push(match self.refused.get(&id.vmid) {
                 Some(reason) => format!(
@@ -180,7 +180,7 @@ impl<'n> GuestShutdown<'n> {
                 ),
             });
         }
-        let remaining = Vec::from_iter(remaining.iter().map(StoppedGuest::display_name));
+        let remaining: Vec<_> = remaining.iter().map(StoppedGuest::display_name).collect();
         ensure!(
             remaining.is_empty(),
             "{}",

@@ -57,7 +57,7 @@ pub fn wait_for_rules(node: &Node, release: &Release, deadline: Deadline) -> any
         "HA to convert its groups to rules (see the HA master's log for the cause of the delay)";
     deadline.wait(node, description, POLL_INTERVAL, || {
         let config = ha::Config::read(node)?;
-        let in_maintenance = Vec::from_iter(ManagerStatus::read(node)?.nodes_in_maintenance()).join(", ");
+        let in_maintenance = ManagerStatus::read(node)?.nodes_in_maintenance().collect::<Vec<_>>().join(", ");
         Ok(match !release.converts_ha_groups || config.groups.is_empty() || config.resources.is_empty() {
             true => Progress::Done(None),
             false if !in_maintenance.is_empty() => Progress::Done(Some(format!(

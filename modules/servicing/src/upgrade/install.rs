@@ -202,11 +202,11 @@ fn verify_boot_loaders(
     findings.extend(blocking_error.map(|text| Finding::error("checklist", text)));
     if !accepted.iter().any(|id| id == OLD_LOADER) {
         let lines = match efi::outdated_loaders(node) {
-            Ok(loaders) => Vec::from_iter(loaders.iter().map(|loader| {
+            Ok(loaders) => loaders.iter().map(|loader| {
                 format!(
                     "{loader} is not the new version of GRUB: replace it with the new version, or remove it"
                 )
-            })),
+            }).collect::<Vec<_>>(),
             Err(error) => vec![format!("could not check the EFI partitions: {error:#}")],
         };
         findings.extend(lines.iter().map(|line| Finding::error(OLD_LOADER, line)));

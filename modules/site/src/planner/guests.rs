@@ -16,7 +16,7 @@ pub(super) fn assess(
     cluster_plan: &ClusterPlan,
 ) -> Result<(Vec<Diff>, Vec<String>), Failure> {
     let host = |name: &String| hosts.iter().find(|host| host.name == *name);
-    let joiners = Vec::from_iter(cluster_plan.with_guests.iter().filter_map(host));
+    let joiners: Vec<_> = cluster_plan.with_guests.iter().filter_map(host).collect();
     let before = cluster_plan
         .primary
         .as_ref()

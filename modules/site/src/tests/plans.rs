@@ -498,7 +498,8 @@ fn node_that_has_begun_an_operation_since_the_plan_is_left_out_of_the_link_probe
     run.run_on_all_hosts("lock_node", json!({}));
     run.run_on_all_hosts("measure_links", json!({}));
     for state in ["listening", "probed"] {
-        let hosts = Vec::from_iter(run.calls_to("link_probe", Some(state)).into_iter().map(|(host, _)| host));
+        let hosts: Vec<_> =
+            run.calls_to("link_probe", Some(state)).into_iter().map(|(host, _)| host).collect();
         assert_eq!(hosts, ["pve1", "pve2"], "{state}");
     }
 }

@@ -89,7 +89,7 @@ pub fn check_session(process: &Process, ticket: &str, csrf_token: Option<&str>) 
 }
 
 pub fn groups(process: &Process) -> Value {
-    let group = |line: &str| match Vec::from_iter(line.split(':')).as_slice() {
+    let group = |line: &str| match line.split(':').collect::<Vec<_>>().as_slice() {
         ["group", name, users, comment, ..] => {
             Some(json!({"groupid": name, "users": users, "comment": percent_decode(comment)}))
         }

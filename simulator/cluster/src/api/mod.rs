@@ -73,7 +73,7 @@ impl Call {
     fn dispatch(&self, worker: &Process) -> io::Result<Value> {
         let field = |name: &str| self.form.get(name).map_or("", String::as_str);
         let null = |()| Value::Null;
-        match (self.method, Vec::from_iter(self.path.split('/').skip(1)).as_slice()) {
+        match (self.method, self.path.split('/').skip(1).collect::<Vec<_>>().as_slice()) {
             ("POST", ["access", "ticket"]) => access::log_in(worker, field("username"), field("password")),
             ("GET", ["access", "groups"]) => Ok(access::groups(worker)),
             ("POST", ["access", "groups"]) => {

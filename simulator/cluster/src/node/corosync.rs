@@ -71,7 +71,7 @@ impl Config {
 
     /// Only a starting corosync checks this (totemconfig.c, `check_for_duplicate_nodeids`).
     fn has_unique_ids(&self) -> bool {
-        BTreeSet::from_iter(self.members.iter().map(|member| member.id)).len() == self.members.len()
+        self.members.iter().map(|member| member.id).collect::<BTreeSet<_>>().len() == self.members.len()
     }
 
     /// Whether an existing link has another address, which a reload refuses (totemconfig.c,
@@ -179,7 +179,7 @@ impl World {
 
     /// Returns the members of a node's ring that receive its messages.
     fn listeners(&self, node: usize) -> Vec<usize> {
-        Vec::from_iter(self.ring(node).into_iter().filter(|member| self.is_listening(node, *member)))
+        self.ring(node).into_iter().filter(|member| self.is_listening(node, *member)).collect::<Vec<_>>()
     }
 
     fn is_listening(&self, node: usize, member: usize) -> bool {
@@ -295,7 +295,7 @@ impl World {
     /// node that has just started does not displace an established member.
     fn possible_rings(&self) -> Vec<Vec<usize>> {
         let mut rings: Vec<Vec<usize>> = Vec::new();
-        let mut nodes = Vec::from_iter((0..self.nodes.len()).filter(|node| self.corosync(*node).is_some()));
+        let mut nodes: Vec<_> = (0..self.nodes.len()).filter(|node| self.corosync(*node).is_some()).collect();
         nodes.sort_by_key(|node| self.corosync(*node).is_some_and(|corosync| !corosync.has_met_others));
         for node in nodes {
             match rings.iter_mut().find(|ring| ring.iter().all(|member| self.is_connected(node, *member))) {
@@ -339,7 +339,7 @@ impl World {
                 continue;
             }
             self.form_ring(&ring);
-            let names = Vec::from_iter(ring.iter().map(|node| self.nodes[*node].name.as_str())).join(" ");
+            let names = ring.iter().map(|node| self.nodes[*node].name.as_str()).collect::<Vec<_>>().join(" ");
             self.log(ring[0], &format!("new ring: {names}; quorate: {}", self.is_quorate(ring[0])));
             self.synchronise_pmxcfs(ring[0]);
         }

@@ -69,7 +69,7 @@ impl Disk {
                 entry.data = data;
             }
         }
-        let volatile = Vec::from_iter(descendants(&self.tree, "/run").map(|(path, _)| path.clone()));
+        let volatile: Vec<_> = descendants(&self.tree, "/run").map(|(path, _)| path.clone()).collect();
         volatile.iter().for_each(|path| _ = self.tree.remove(path));
     }
 }

@@ -49,7 +49,8 @@ impl World {
         if self.tree_of(node, path).get(path).is_some_and(|entry| entry.kind != FileKind::Symlink) {
             return Ok(path.to_owned());
         }
-        let mut pending = Vec::from_iter(path.rsplit('/').filter(|name| !name.is_empty()).map(str::to_owned));
+        let mut pending: Vec<_> =
+            path.rsplit('/').filter(|name| !name.is_empty()).map(str::to_owned).collect();
         let (mut resolved, mut links) = (String::new(), 0);
         while let Some(name) = pending.pop() {
             let next = match name.as_str() {

@@ -63,10 +63,12 @@ impl World {
         let directory = format!("/etc/pve/nodes/{}", self.nodes[node].name);
         let files =
             self.pmxcfs(node).into_iter().flat_map(|pmxcfs| descendants(&pmxcfs.database.tree, &directory));
-        let mut guests = Vec::from_iter(files.filter_map(|(path, entry)| {
-            let (_, kind, id) = guest_of(path)?;
-            Some(Guest { id, is_container: kind == "lxc", text: entry.text() })
-        }));
+        let mut guests: Vec<_> = files
+            .filter_map(|(path, entry)| {
+                let (_, kind, id) = guest_of(path)?;
+                Some(Guest { id, is_container: kind == "lxc", text: entry.text() })
+            })
+            .collect();
         guests.sort_by_key(|guest| (guest.order(), guest.id));
         guests
     }

@@ -27,7 +27,7 @@ impl World {
         let hosts = self.text(node, "/etc/hosts")?;
         let mut lines = hosts
             .lines()
-            .map(|line| Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace()));
+            .map(|line| line.split('#').next().unwrap_or_default().split_whitespace().collect::<Vec<_>>());
         Some(lines.find(|fields| fields.contains(&name))?[0].to_owned())
     }
 
@@ -47,7 +47,7 @@ impl World {
                 let rest = prefixes.iter().find_map(|prefix| line.trim().strip_prefix(prefix))?;
                 rest.split('/').next()?.parse::<IpAddr>().ok()
             };
-            Vec::from_iter(text.lines().filter_map(value))
+            text.lines().filter_map(value).collect::<Vec<_>>()
         };
         self.nodes[node].addresses = values(&["address ", "post-up ip address replace "]);
         self.nodes[node].gateway = values(&["gateway "]).pop();
@@ -75,7 +75,7 @@ pub fn ip(process: &Process, args: &[&str]) -> io::Result<Option<Value>> {
         let describe =
             |address| json!({"family": "inet", "local": address, "prefixlen": 24, "scope": "global"});
         json!({"ifname": name, "flags": ["BROADCAST", "UP"], "operstate": "UP", "mtu": 1500,
-            "addr_info": Vec::from_iter(addresses.iter().map(describe))})
+            "addr_info": addresses.iter().map(describe).collect::<Vec<_>>()})
     };
     let default_route = json!({"dst": "default", "gateway": gateway, "dev": "vmbr0"});
     let (on_bridge, second) = addresses.split_at(addresses.len().saturating_sub(1));

@@ -144,7 +144,7 @@ impl World {
     /// Returns the nodes whose pmxcfs exchanges messages with this node's, including itself.
     pub fn pmxcfs_group(&self, node: usize) -> Vec<usize> {
         let is_connected = |member: &usize| self.pmxcfs(*member).is_some_and(|pmxcfs| pmxcfs.is_connected);
-        Vec::from_iter(self.ring(node).into_iter().filter(is_connected))
+        self.ring(node).into_iter().filter(is_connected).collect::<Vec<_>>()
     }
 
     /// Whether pmxcfs has left the group that replicates the database. It still reports itself as online and quorate, but
@@ -230,16 +230,24 @@ impl World {
     pub fn update_member_list(&mut self, node: usize) {
         let (Some(pmxcfs), Some(corosync)) = (self.pmxcfs(node), self.corosync(node)) else { return };
         let (group, config) = (self.pmxcfs_group(node), corosync.config.clone());
-        let members = BTreeMap::from_iter(config.members.iter().map(|member| {
-            // Nodes are online by their ID, but announce their address under their name (status.c).
-            let online =
-                group.iter().find(|other| self.corosync(**other).is_some_and(|it| it.own.id == member.id));
-            let sender =
-                online.and_then(|other| self.pmxcfs(*other)).filter(|other| other.name == member.name);
-            let address = sender.map(|other| other.address.clone());
-            let address = address.or_else(|| pmxcfs.members.get(&member.name)?.address.clone());
-            (member.name.clone(), listings::Member { id: member.id, is_online: online.is_some(), address })
-        }));
+        let members: BTreeMap<_, _> = config
+            .members
+            .iter()
+            .map(|member| {
+                // Nodes are online by their ID, but announce their address under their name (status.c).
+                let online = group
+                    .iter()
+                    .find(|other| self.corosync(**other).is_some_and(|it| it.own.id == member.id));
+                let sender =
+                    online.and_then(|other| self.pmxcfs(*other)).filter(|other| other.name == member.name);
+                let address = sender.map(|other| other.address.clone());
+                let address = address.or_else(|| pmxcfs.members.get(&member.name)?.address.clone());
+                (
+                    member.name.clone(),
+                    listings::Member { id: member.id, is_online: online.is_some(), address },
+                )
+            })
+            .collect();
         if let Some(pmxcfs) = self.nodes[node].pmxcfs.as_mut().filter(|pmxcfs| pmxcfs.is_connected) {
             (pmxcfs.config, pmxcfs.members) = (Some(config), members);
         }

@@ -14,7 +14,7 @@ const GRACE_PERIOD: Duration = Duration::from_millis(500);
 impl World {
     fn end_processes(&mut self, node: usize, spared: Option<u32>) {
         let processes = self.processes.iter().filter(|(pid, own)| own.node == node && Some(**pid) != spared);
-        Vec::from_iter(processes.map(|(pid, _)| *pid)).into_iter().for_each(|pid| self.end_process(pid));
+        processes.map(|(pid, _)| *pid).collect::<Vec<_>>().into_iter().for_each(|pid| self.end_process(pid));
     }
 
     pub fn lose_power(&mut self, node: usize, has_committed: bool) {

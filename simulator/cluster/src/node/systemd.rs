@@ -104,8 +104,8 @@ impl World {
 
     fn drop_in_setting(&self, node: usize, unit: &str, key: &str) -> Option<String> {
         let files = descendants(&self.nodes[node].disk.tree, &format!("{UNIT_DIRECTORY}/{unit}.d"));
-        let text =
-            String::from_iter(files.filter(|(path, _)| path.ends_with(".conf")).map(|(_, file)| file.text()));
+        let text: String =
+            files.filter(|(path, _)| path.ends_with(".conf")).map(|(_, file)| file.text()).collect();
         text.lines().rev().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).map(str::to_owned)
     }
 

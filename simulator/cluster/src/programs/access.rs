@@ -16,7 +16,7 @@ pub fn run(process: &Process, program: &str, args: &[&str], input: &str) -> Ran 
         }
         ("perl", ["-MPVE::Storage", "-e", _, "--", _, ids @ ..]) => {
             process.pause(pvecm::PERL_START_TIME)?;
-            print(&String::from_iter(ids.iter().map(|id| format!("{id} active 102400000000 92160000000\n"))))
+            print(&ids.iter().map(|id| format!("{id} active 102400000000 92160000000\n")).collect::<String>())
         }
         ("pvesh", ["delete", path]) if path.starts_with("/access/groups/") => {
             process.pause(pvecm::PERL_START_TIME)?;

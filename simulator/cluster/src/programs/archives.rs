@@ -18,10 +18,10 @@ pub fn run(process: &Process, program: &str, args: &[&str], input: &str) -> Ran 
         // A simulated node has only small regular files, which are all packed. The listing would add nothing.
         ("find", ["-H", .., "-printf", _]) => print(""),
         ("find", ["-L", paths @ .., "-xtype", "l", "-prune", ",", "-type", "f", "-size", _, "-print0"]) => {
-            print(&Vec::from_iter(paths.iter().map(|path| path.trim_matches('/'))).join("\0"))
+            print(&paths.iter().map(|path| path.trim_matches('/')).collect::<Vec<_>>().join("\0"))
         }
         ("tar", ["--create", "--null", .., "--files-from=-"]) => {
-            let archive = pack(process, &Vec::from_iter(input.split('\0')))?;
+            let archive = pack(process, &input.split('\0').collect::<Vec<_>>())?;
             print(&String::from_utf8(archive).map_err(io::Error::other)?)
         }
         _ => Ok(None),

@@ -112,15 +112,17 @@ pub fn names(pem: &str) -> Vec<String> {
 
 fn alternative_names(certificate: &X509Certificate<'_>) -> Vec<String> {
     let extension = certificate.subject_alternative_name().ok().flatten();
-    Vec::from_iter(extension.iter().flat_map(|names| &names.value.general_names).filter_map(
-        |name| match name {
+    extension
+        .iter()
+        .flat_map(|names| &names.value.general_names)
+        .filter_map(|name| match name {
             GeneralName::DNSName(name) => Some((*name).to_owned()),
             GeneralName::IPAddress(bytes) => {
                 Some(IpAddr::from(<[u8; 4]>::try_from(*bytes).ok()?).to_string())
             }
             _ => None,
-        },
-    ))
+        })
+        .collect::<Vec<_>>()
 }
 
 fn describe(certificate: &X509Certificate<'_>, options: &[&str], now: i64) -> host::Output {

@@ -63,19 +63,22 @@ fn process_groups(world: &World, node: usize) -> String {
         address: world.nodes[member].addresses[0].to_string(),
         has_stopped: world.is_outside_database_group(member),
     };
-    listings::process_groups(&Vec::from_iter(world.pmxcfs_group(node).into_iter().map(entry)))
+    listings::process_groups(&world.pmxcfs_group(node).into_iter().map(entry).collect::<Vec<_>>())
 }
 
 fn quorum_status(world: &World, node: usize, corosync: &Corosync) -> String {
     let votes = world.votes(node);
-    let mut members = Vec::from_iter(corosync.ring.iter().map(|member| &corosync.peers[member].member));
+    let mut members: Vec<_> = corosync.ring.iter().map(|member| &corosync.peers[member].member).collect();
     members.sort_by_key(|member| member.id);
     let (quorate, blocked, flags) =
         if world.is_quorate(node) { ("Yes", " ", "Quorate ") } else { ("No", "Activity blocked", "") };
-    let rows = String::from_iter(members.iter().map(|member| {
-        let marker = if member.id == corosync.own.id { " (local)" } else { "" };
-        format!("{:>10} {:>10} {}{marker}\n", member.id, member.votes, member.name)
-    }));
+    let rows: String = members
+        .iter()
+        .map(|member| {
+            let marker = if member.id == corosync.own.id { " (local)" } else { "" };
+            format!("{:>10} {:>10} {}{marker}\n", member.id, member.votes, member.name)
+        })
+        .collect();
     format!(
         "Quorum information\n------------------\nDate:             Sun Nov 22 15:07:12 2026\n\
          Quorum provider:  corosync_votequorum\nNodes:            {}\nNode ID:          {}\nRing ID:          {}.{:x}\n\
@@ -116,20 +119,23 @@ fn link_status(world: &World, node: usize, corosync: &Corosync) -> String {
 
 fn member_keys(corosync: &Corosync) -> String {
     // A node that has joined replaces one that has left with the same ID.
-    let mut peers =
-        Vec::from_iter(corosync.peers.iter().map(|(node, peer)| (corosync.ring.contains(node), peer)));
+    let mut peers: Vec<_> =
+        corosync.peers.iter().map(|(node, peer)| (corosync.ring.contains(node), peer)).collect();
     peers.sort_by_key(|(is_joined, _)| *is_joined);
-    let by_id = BTreeMap::from_iter(peers.into_iter().map(|entry| (entry.1.member.id, entry)));
-    String::from_iter(by_id.into_values().map(|(is_joined, Peer { member, config_version, join_count })| {
-        let addresses =
-            String::from_iter(member.links.iter().map(|(number, ip)| format!("r({number}) ip({ip}) ")));
-        let (key, status) =
-            (format!("runtime.members.{}", member.id), if is_joined { "joined" } else { "left" });
-        format!(
-            "{key}.config_version (u64) = {config_version}\n{key}.ip (str) = {addresses}\n\
+    let by_id: BTreeMap<_, _> = peers.into_iter().map(|entry| (entry.1.member.id, entry)).collect();
+    by_id
+        .into_values()
+        .map(|(is_joined, Peer { member, config_version, join_count })| {
+            let addresses: String =
+                member.links.iter().map(|(number, ip)| format!("r({number}) ip({ip}) ")).collect();
+            let (key, status) =
+                (format!("runtime.members.{}", member.id), if is_joined { "joined" } else { "left" });
+            format!(
+                "{key}.config_version (u64) = {config_version}\n{key}.ip (str) = {addresses}\n\
              {key}.join_count (u32) = {join_count}\n{key}.status (str) = {status}\n"
-        )
-    }))
+            )
+        })
+        .collect::<String>()
 }
 
 fn node_list_keys(corosync: &Corosync) -> String {

@@ -60,7 +60,7 @@ fn list(guests: &[Guest], state_of: impl Fn(&Guest) -> &'static str) -> String {
             format!("{id:>10} {name:<20} {state:<10} 512                8.00 0\n")
         }
     });
-    heading.to_owned() + &String::from_iter(rows)
+    heading.to_owned() + &rows.collect::<String>()
 }
 
 /// Lists the configured storages, which are always active.
@@ -69,5 +69,5 @@ fn storage_status(process: &Process) -> String {
     let sections =
         config.lines().filter(|line| !line.starts_with('\t')).filter_map(|line| line.split_once(": "));
     let rows = sections.map(|(kind, id)| format!("{id} {kind} active 100000000 10000000 90000000 10.00%\n"));
-    "Name Type Status Total (KiB) Used (KiB) Available (KiB) %\n".to_owned() + &String::from_iter(rows)
+    "Name Type Status Total (KiB) Used (KiB) Available (KiB) %\n".to_owned() + &rows.collect::<String>()
 }

@@ -76,7 +76,7 @@ fn run_model(process: &Process, cmd: &Cmd, model: impl FnOnce(&Process) -> Ran) 
 }
 
 fn dispatch(process: &Process, cmd: &Cmd) -> Ran {
-    let args = Vec::from_iter(cmd.args.iter().map(String::as_str));
+    let args: Vec<_> = cmd.args.iter().map(String::as_str).collect();
     if let Some(output) = access::run(process, &cmd.program, &args, cmd.input())? {
         return Ok(Some(output));
     }

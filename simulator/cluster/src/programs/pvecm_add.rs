@@ -40,7 +40,7 @@ pub fn run_on_terminal(
     cmd: &Cmd,
     responder: &mut PromptResponder<'_>,
 ) -> io::Result<Output> {
-    let args = Vec::from_iter(cmd.args.iter().map(String::as_str));
+    let args: Vec<_> = cmd.args.iter().map(String::as_str).collect();
     let ["add", peer, options @ ..] = args.as_slice() else {
         return Ok(output(255, "", "400 not enough arguments"));
     };
@@ -63,7 +63,7 @@ pub fn run_on_terminal(
 
 /// Returns the files that a member sends to a joining node. As in the API, each byte of the key is one character.
 pub fn cluster_files(member: &Process) -> io::Result<Value> {
-    let key = String::from_iter(member.files().read(AUTHKEY)?.into_iter().map(char::from));
+    let key: String = member.files().read(AUTHKEY)?.into_iter().map(char::from).collect();
     let conf = String::from_utf8_lossy(&member.files().read(SHARED_CONF)?).into_owned();
     Ok(json!({"corosync_authkey": key, "corosync_conf": conf}))
 }
@@ -128,7 +128,7 @@ impl Join<'_> {
         self.request(pin, &session, "/cluster/config/apiversion", None)?;
         let fields = self.node_options().map(|(name, value)| format!("{name}={}", percent_encode(value)));
         let path = format!("/cluster/config/nodes/{}", self.process.node_name());
-        self.request(pin, &session, &path, Some(Vec::from_iter(fields).join("&")))
+        self.request(pin, &session, &path, Some(fields.collect::<Vec<_>>().join("&")))
     }
 
     fn confirm_certificate(&self, responder: &mut PromptResponder<'_>) -> io::Result<Fingerprint> {
@@ -182,8 +182,7 @@ impl Join<'_> {
         // ssh-copy-id copies nothing if it can already log in.
         ssh("exit")?;
         ssh("pvecm apiver")?;
-        let options =
-            String::from_iter(self.node_options().map(|(name, value)| format!(" --{name} {value}")));
+        let options: String = self.node_options().map(|(name, value)| format!(" --{name} {value}")).collect();
         ssh(&format!("pvecm addnode {} --force 1{options}", self.process.node_name()))?;
         let files = ssh(&format!("rsync --server --sender -logpqe.LsfxCIvu . {AUTHKEY} {SHARED_CONF}"))?;
         Ok(serde_json::from_str(&files)?)
@@ -193,7 +192,7 @@ impl Join<'_> {
         let process = self.process;
         let [key, conf] =
             ["corosync_authkey", "corosync_conf"].map(|name| files[name].as_str().unwrap_or_default());
-        process.write_like_pve(AUTHKEY, Vec::from_iter(key.chars().map(|byte| byte as u8)))?;
+        process.write_like_pve(AUTHKEY, key.chars().map(|byte| byte as u8).collect::<Vec<_>>())?;
         process.write_like_pve(LOCAL_CONF, conf)?;
         self.run("systemctl stop pve-cluster")?;
         let time = process.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();

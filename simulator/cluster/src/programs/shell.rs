@@ -37,7 +37,7 @@ fn run_command(session: &Process, command: &str, input: &str, timeout: Duration)
     // Every process of a simulation runs as root.
     let mut words = command.trim_start_matches("sudo -n ").trim_start_matches("LC_ALL=C ").split_whitespace();
     let program = words.next().unwrap_or_default().trim_start_matches("/usr/sbin/");
-    match (program, Vec::from_iter(words).as_slice()) {
+    match (program, words.collect::<Vec<_>>().as_slice()) {
         ("test", ["-e", first, "-o", "-e", second]) => {
             output(i32::from(!session.exists(first) && !session.exists(second)), "", "")
         }

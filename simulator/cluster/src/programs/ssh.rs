@@ -64,7 +64,7 @@ pub fn run(process: &Process, cmd: &Cmd, args: &[&str]) -> Ran {
 
 /// Returns the `NAME=VALUE` settings for a host, from the command line and then from root's configuration.
 fn settings(process: &Process, options: &[&str], host: &str) -> Vec<String> {
-    let mut settings = Vec::from_iter(options.iter().map(|option| (*option).to_owned()));
+    let mut settings: Vec<_> = options.iter().map(|option| (*option).to_owned()).collect();
     let config = process.text(option(options, "-F").unwrap_or("/root/.ssh/config")).unwrap_or_default();
     let mut is_matching = true;
     for line in config.lines() {

@@ -53,7 +53,7 @@ impl World {
         let paths = home
             .iter()
             .flat_map(|home| ["", "2"].map(|suffix| format!("{home}/.ssh/authorized_keys{suffix}")));
-        let text = Vec::from_iter(paths.filter_map(|path| self.text(node, &path))).join("\n");
+        let text = paths.filter_map(|path| self.text(node, &path)).collect::<Vec<_>>().join("\n");
         text.lines().filter_map(AuthorisedKey::parse).collect()
     }
 

@@ -98,6 +98,6 @@ fn resolve(process: &Process, names: &[&str]) -> Ran {
         let address = world.address_of(process.node, name)?;
         Some(format!("{address:<15} STREAM {name}\n{address:<15} DGRAM  \n{address:<15} RAW    \n"))
     };
-    let found = Vec::from_iter(names.iter().filter_map(address_of));
+    let found: Vec<_> = names.iter().filter_map(address_of).collect();
     Ok(Some(output(if found.len() == names.len() { 0 } else { 2 }, &found.concat(), "")))
 }

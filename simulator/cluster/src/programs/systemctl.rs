@@ -13,15 +13,15 @@ use crate::process::Process;
 pub fn run(process: &Process, cmd: &Cmd, args: &[&str]) -> Ran {
     let mut words = args.iter().filter(|arg| !arg.starts_with('-'));
     let verb = words.next().copied().unwrap_or_default();
-    let units = Vec::from_iter(
-        words.map(|unit| if unit.contains('.') { (*unit).to_owned() } else { format!("{unit}.service") }),
-    );
+    let units: Vec<_> = words
+        .map(|unit| if unit.contains('.') { (*unit).to_owned() } else { format!("{unit}.service") })
+        .collect();
     let node = process.node;
     let job = match verb {
-        "show" => return print(&Vec::from_iter(units.iter().map(|unit| show(process, unit))).join("\n")),
+        "show" => return print(&units.iter().map(|unit| show(process, unit)).collect::<Vec<_>>().join("\n")),
         "is-active" => {
             let world = process.enter()?;
-            let states = Vec::from_iter(units.iter().map(|unit| world.unit_state(node, unit)));
+            let states: Vec<_> = units.iter().map(|unit| world.unit_state(node, unit)).collect();
             return Ok(Some(output(
                 if states.contains(&"active") { 0 } else { 3 },
                 &(states.join("\n") + "\n"),

@@ -180,8 +180,8 @@ fn service_problem(world: &World) -> Option<String> {
 fn difference(world: &World, is_selected: fn(&str) -> bool) -> Option<String> {
     let archived = original().starting_state();
     let guests = archived.pmxcfs(0).into_iter().flat_map(|pmxcfs| pmxcfs.database.tree.keys());
-    let mut paths =
-        Vec::from_iter(guests.filter(|path| guest_of(path).is_some()).map(|path| path.to_string()));
+    let mut paths: Vec<_> =
+        guests.filter(|path| guest_of(path).is_some()).map(|path| path.to_string()).collect();
     paths.extend(FILES.map(|(name, _)| format!("/etc/pve/{name}")));
     paths.extend([AUTHKEY, "/etc/pve/pve-root-ca.pem"].map(str::to_owned));
     let content = |world: &World, path: &str| world.lookup(0, path, true).ok().map(|entry| entry.data);

@@ -103,7 +103,7 @@ fn an_invalid_corosync_conf_is_not_copied() {
     cluster.shell(0).write_like_pve(SHARED_CONF, "garbage\n").unwrap();
     cluster.settle();
     let local = cluster.world().text(0, LOCAL_CONF).unwrap();
-    let head = String::from_iter(local.split_inclusive('\n').take(3));
+    let head: String = local.split_inclusive('\n').take(3).collect();
     let recorded = Transcript::load("40-pmxcfs/bad-corosync-conf-write").outcome().stdout;
     assert!(recorded.starts_with(&format!("rc=0\n{head}")), "{head}");
 }

@@ -17,7 +17,7 @@ fn compare_files(cluster: &Cluster, directory: &str) {
     let recorded = Transcript::load(&format!("{directory}/root-ssh")).outcome().stdout;
     let first_words = |text: &str| {
         let lines = text.lines().take_while(|line| !line.starts_with("--- "));
-        Vec::from_iter(lines.filter_map(|line| Some(line.split_once(' ')?.0.to_owned())))
+        lines.filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect::<Vec<_>>()
     };
     for path in ["/root/.ssh/authorized_keys", "/etc/ssh/ssh_known_hosts", "/etc/pve/priv/known_hosts"] {
         let (_, content) = recorded.split_once(&format!("--- {path}\n")).unwrap();

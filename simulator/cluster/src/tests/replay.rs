@@ -16,15 +16,18 @@ const NOT_MODELLED: &str = ". .. .clusterlog .debug .rrd .version acme authkey.k
 
 /// Removes what varies between real nodes: dates, ring numbers, change counters, and the order within `.members`.
 fn normalise(text: &str) -> String {
-    let mut lines = Vec::from_iter(text.split('\n').map(|line| match line {
-        _ if line.starts_with("Date:") => "Date:",
-        _ if line.starts_with("Ring ID:") => line.split_once('.').unwrap().0,
-        _ if line.starts_with("\"version\":") || line.contains("\"type\":") => {
-            line.rsplit_once("\"version\":").map_or(line, |(start, _)| start)
-        }
-        _ if line.contains("\"online\":") => line.trim_end_matches(','),
-        _ => line,
-    }));
+    let mut lines: Vec<_> = text
+        .split('\n')
+        .map(|line| match line {
+            _ if line.starts_with("Date:") => "Date:",
+            _ if line.starts_with("Ring ID:") => line.split_once('.').unwrap().0,
+            _ if line.starts_with("\"version\":") || line.contains("\"type\":") => {
+                line.rsplit_once("\"version\":").map_or(line, |(start, _)| start)
+            }
+            _ if line.contains("\"online\":") => line.trim_end_matches(','),
+            _ => line,
+        })
+        .collect();
     let is_member = |line: &str| line.contains("\"online\":");
     lines.chunk_by_mut(|a, b| is_member(a) && is_member(b)).for_each(<[&str]>::sort_unstable);
     lines.join("\n")
@@ -85,7 +88,7 @@ impl Cluster {
         let recorded =
             recorded.split_inclusive('\n').filter(|line| !line.starts_with("nodelist.local_node_pos"));
         let simulated = self.run(node, "corosync-cmapctl runtime.members nodelist.node").stdout;
-        assert_eq!(simulated, String::from_iter(recorded), "{directory}");
+        assert_eq!(simulated, recorded.collect::<String>(), "{directory}");
     }
 
     /// Compares the votes in the output of `pvecm status`, which takes them from corosync-quorumtool.
@@ -109,7 +112,7 @@ impl Cluster {
         let (transcript, node) = load(path);
         let stdout = transcript.outcome().stdout;
         let listing = stdout.split_once(&format!("{heading}total ")).expect(heading).1;
-        let rows = listing.lines().skip(1).map(|line| Vec::from_iter(line.split_whitespace()));
+        let rows = listing.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
         let recorded = rows
             .take_while(|fields| fields.len() > 8)
             .filter(|fields| !NOT_MODELLED.split(' ').any(|name| name == fields[8]))
@@ -126,9 +129,13 @@ impl Cluster {
             let mode =
                 letters.map(|(index, letter)| if entry.mode & (0o400 >> index) == 0 { '-' } else { letter });
             let group = if entry.owner == (0, 33) { "www-data" } else { "root" };
-            format!("{name} {kind}{} {group}", String::from_iter(mode))
+            format!("{name} {kind}{} {group}", mode.collect::<String>())
         });
-        assert_eq!(BTreeSet::from_iter(simulated), BTreeSet::from_iter(recorded), "{directory} in {path}");
+        assert_eq!(
+            simulated.collect::<BTreeSet<_>>(),
+            recorded.collect::<BTreeSet<_>>(),
+            "{directory} in {path}"
+        );
     }
 }
 

@@ -49,7 +49,7 @@ pub fn inventory(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<PathBuf> {
         host.is_none_or(|host| nodes.contains(&host))
     };
     let text = fs::read_to_string(&path)?;
-    fs::write(&path, Vec::from_iter(text.lines().filter(is_kept)).join("\n"))?;
+    fs::write(&path, text.lines().filter(is_kept).collect::<Vec<_>>().join("\n"))?;
     Ok(path)
 }
 

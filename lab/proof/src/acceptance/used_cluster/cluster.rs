@@ -58,7 +58,7 @@ impl<'a> Cluster<'a> {
         for (output, member) in self.on_all(script)?.iter().zip(&mut self.members) {
             let mut lines = output.lines().map(str::to_owned);
             member.name = lines.next().context("a node has no host name")?;
-            let links = Vec::from_iter(lines);
+            let links: Vec<_> = lines.collect();
             if !links.is_empty() {
                 member.links = links;
             }
@@ -94,7 +94,7 @@ impl<'a> Cluster<'a> {
     /// Runs a bash script on all members concurrently.
     pub fn on_all(&self, script: &str) -> Result<Vec<String>> {
         let commands = (0..self.members.len()).map(|index| self.command(index, script));
-        let threads = Vec::from_iter(commands.map(|command| thread::spawn(|| command.read())));
+        let threads: Vec<_> = commands.map(|command| thread::spawn(|| command.read())).collect();
         threads.into_iter().map(|thread| thread.join().expect("running a command does not panic")).collect()
     }
 
@@ -132,7 +132,7 @@ impl<'a> Cluster<'a> {
         for Member { name, address, links, variables, is_qnetd_host } in &self.members {
             text += if *is_qnetd_host { "[qnetd]\n" } else { "" };
             let links = links.iter().enumerate().map(|(number, link)| format!(" pve_link{number}={link}"));
-            text += &format!("{name} ansible_host={address}{} {variables}\n", String::from_iter(links));
+            text += &format!("{name} ansible_host={address}{} {variables}\n", links.collect::<String>());
         }
         self.write_inventory(&text)
     }

@@ -56,10 +56,11 @@ fn restore_cluster(node: &Node, args: &Args, archive: &Archive, check_mode: bool
     session.audit = args.audit;
     let (own_name, digest) = (session.facts.node.clone(), certificate::digest(args.content.as_bytes()));
     session.describe_attempt(cluster, None, vec![own_name.clone()]);
-    let members = |conf: &CorosyncConf| Vec::from_iter(conf.nodes().into_iter().map(|member| member.name));
+    let members =
+        |conf: &CorosyncConf| conf.nodes().into_iter().map(|member| member.name).collect::<Vec<_>>();
     let archived_members = members(&archive.conf()?);
     let lost_nodes = |conf: &CorosyncConf| {
-        Vec::from_iter(archived_members.iter().filter(|name| conf.node(name).is_none()))
+        archived_members.iter().filter(|name| conf.node(name).is_none()).collect::<Vec<_>>()
     };
     let output = |conf: &CorosyncConf| Output {
         members: Some(members(conf)),
@@ -116,7 +117,7 @@ fn ensure_former_members_offline(node: &Node, plan: plan::Plan) -> Result<plan::
             "a host responds at {endpoint}, which was the address of {name}: power off the former member"
         ))
     };
-    let problems = Vec::from_iter(plan.unused_addresses.iter().filter_map(problem));
+    let problems: Vec<_> = plan.unused_addresses.iter().filter_map(problem).collect();
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
 }
 
@@ -132,7 +133,7 @@ fn restore_items(
         capture::ensure_quorate(node, &args.cluster_name).and_then(|_| selective::plan(node, archive, items));
     let (writes, warnings) = planned.map_err(|error| error.context("nothing was changed"))?;
     steps.warnings.extend(warnings);
-    let files = Vec::from_iter(writes.iter().map(|write| write.path.clone()));
+    let files: Vec<_> = writes.iter().map(|write| write.path.clone()).collect();
     let output = Output { files: Some(files.clone()), ..Output::default() };
     let created = &archive.manifest.created;
     if writes.is_empty() {
@@ -177,9 +178,9 @@ fn diff(write: &selective::FileChange) -> Diff {
     }
     let redacted = |bytes: &[u8]| {
         let text = String::from_utf8_lossy(bytes);
-        String::from_iter(
-            text.split_inclusive('\n').filter(|line| !line.contains("password") && !line.starts_with("env:")),
-        )
+        text.split_inclusive('\n')
+            .filter(|line| !line.contains("password") && !line.starts_with("env:"))
+            .collect::<String>()
     };
     Diff::text(&path, redacted(write.before.as_deref().unwrap_or_default()), redacted(&write.after))
 }

@@ -87,8 +87,8 @@ impl Visitor<'_> {
 
     /// Visits a line such as `acl:1:/nodes/pve1:alice@pve:PVEAuditor:`.
     fn record(&mut self, line: &str, fields: &[Field]) -> String {
-        let mut columns = Vec::from_iter(line.split(':').map(str::to_owned));
-        let (key, entry) = match &Vec::from_iter(line.split(':').map(str::trim))[..] {
+        let mut columns: Vec<_> = line.split(':').map(str::to_owned).collect();
+        let (key, entry) = match &line.split(':').map(str::trim).collect::<Vec<_>>()[..] {
             ["acl", _, _, grantee, ..] => ("acl", format!("permission for {grantee}")),
             [key, name, ..] => (*key, format!("{key} {name}")),
             _ => return line.to_owned(),

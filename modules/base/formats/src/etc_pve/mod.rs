@@ -169,7 +169,7 @@ pub fn lock(path: &str) -> Option<String> {
 /// Lists those of the files that the table does not know, for a message. Returns `None` if it knows all of them.
 pub fn list_unknown<'p>(paths: impl IntoIterator<Item = &'p String>) -> Option<String> {
     let unknown = paths.into_iter().filter(|path| row(path).is_none());
-    let mut names = Vec::from_iter(unknown.map(|path| path.escape_debug().to_string()));
+    let mut names: Vec<_> = unknown.map(|path| path.escape_debug().to_string()).collect();
     let omitted = names.drain(MAX_LISTED.min(names.len())..).count();
     let more = if omitted > 0 { format!(" and {omitted} more") } else { String::new() };
     (!names.is_empty()).then(|| names.join(", ") + &more)

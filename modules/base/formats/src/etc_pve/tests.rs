@@ -61,7 +61,7 @@ fn only_unknown_files_are_listed() {
         list_unknown(known.iter().chain(&unknown)).unwrap(),
         "/etc/pve/ha/é\\n.cfg, /etc/pve/nodes/pve1/lxc/100.conf.bak"
     );
-    let many = Vec::from_iter((0..10).map(|number| path(&number.to_string())));
+    let many: Vec<_> = (0..10).map(|number| path(&number.to_string())).collect();
     assert!(list_unknown(&many).unwrap().ends_with("/etc/pve/7 and 2 more"));
 }
 

@@ -267,7 +267,7 @@ impl<'a> Draft<'a> {
         let [addresses, masks] = ["address", "netmask"].map(|key| {
             let indices =
                 self.find(name, |kind| matches!(kind, LineKind::Address(_) | LineKind::AddressOption(_)));
-            Vec::from_iter(indices.into_iter().filter(|index| lines[*index].tokens()[0] == key))
+            indices.into_iter().filter(|index| lines[*index].tokens()[0] == key).collect::<Vec<_>>()
         });
         let (kept, changed): (Vec<usize>, Vec<usize>) =
             addresses.into_iter().partition(|index| self.texts[*index] == lines[*index].raw);

@@ -88,7 +88,7 @@ fn netmasks_move_into_the_address_lines_when_their_positions_would_shift() {
     let ipv6 = "iface vmbr0 inet6 static\n\taddress FD00::1 # mine\n\tnetmask 64\n";
     let both = format!("iface vmbr0 inet static\n\taddress 10.0.0.1\n\tnetmask 255.255.255.0\n\n{ipv6}");
     let with = |text: &str, addresses: &[&str]| {
-        let addresses = Vec::from_iter(addresses.iter().map(|address| address.parse().unwrap()));
+        let addresses: Vec<_> = addresses.iter().map(|address| address.parse().unwrap()).collect();
         edited(text, |file| file.entry("vmbr0").addresses[0] = addresses.clone()).unwrap()
     };
     let moved = "iface vmbr0 inet static\n\taddress 10.0.0.2/24\n\niface vmbr0 inet6 static\n\taddress FD00::1/64 # mine\n";

@@ -165,7 +165,7 @@ fn quorum_is_forced_only_if_lowered_expected_votes_replace_a_majority() {
         (DEVICE, 2, (2, 3, 2), (false, false)),
         (DEVICE, 2, (1, 1, 1), (true, true)),
     ] {
-        let members = Vec::from_iter(1..=total_votes);
+        let members: Vec<_> = (1..=total_votes).collect();
         let running = Quorum { quorate: total_votes >= quorum, expected_votes, total_votes, quorum, members };
         let (options, nodes) = (options(text), nodes(&vec![1; count]));
         let found = (options.is_lowered(&nodes, &running), options.is_forced(&nodes, &running));

@@ -15,7 +15,7 @@ pub fn answer(file: &str, text: &str) -> Value {
     let (bytes, sections) = (text.as_bytes(), SectionFile::parse(Dialect::of(file), text));
     let digit = |flag: Option<bool>| flag.map(|is_on| u8::from(is_on).to_string());
     match file {
-        "storage.cfg" => Value::from_iter(Storages::parse(text).iter().map(|storage| {
+        "storage.cfg" => Storages::parse(text).iter().map(|storage| {
             let mut answer = json!({
                 "type": storage.kind, "enabled": storage.is_enabled(), "nodes": storage.nodes().map(BTreeSet::from_iter),
                 "content": storage.contents(),
@@ -24,12 +24,12 @@ pub fn answer(file: &str, text: &str) -> Value {
                 (answer["shared"], answer["path"]) = (json!(storage.is_shared()), json!(storage.path()));
             }
             (storage.id.clone(), answer)
-        })),
-        "ha/resources.cfg" => Value::from_iter(ha_config::resources(bytes).iter().map(|resource| {
+        }).collect::<Value>(),
+        "ha/resources.cfg" => ha_config::resources(bytes).iter().map(|resource| {
             let values = ["state", "failback", "max_restart", "comment"].map(|key| (key, resource.value(key)));
             (resource.sid(), Value::from_iter(values))
-        })),
-        "ha/rules.cfg" => Value::from_iter(ha_config::rules(bytes).iter().map(|rule| {
+        }).collect::<Value>(),
+        "ha/rules.cfg" => ha_config::rules(bytes).iter().map(|rule| {
             let mut answer = json!({
                 "type": rule.kind, "enabled": rule.is_enabled(), "resources": BTreeSet::from_iter(rule.list("resources")),
                 "comment": rule.value("comment"),
@@ -39,16 +39,16 @@ pub fn answer(file: &str, text: &str) -> Value {
                 _ => answer["affinity"] = json!(rule.value("affinity")),
             }
             (rule.id.clone(), answer)
-        })),
-        "ha/groups.cfg" => Value::from_iter(ha_config::rules(bytes).iter().map(|group| {
+        }).collect::<Value>(),
+        "ha/groups.cfg" => ha_config::rules(bytes).iter().map(|group| {
             let [restricted, nofailback] = ["restricted", "nofailback"].map(|key| group.flag(key) == Some(true));
             let nodes = BTreeSet::from_iter(group.list("nodes"));
             (group.id.clone(), json!({"nodes": nodes, "restricted": restricted, "nofailback": nofailback}))
-        })),
-        "replication.cfg" => Value::from_iter(replication::jobs(bytes).into_iter().map(|job| {
+        }).collect::<Value>(),
+        "replication.cfg" => replication::jobs(bytes).into_iter().map(|job| {
             (job.id, json!({"target": job.target, "source": job.source, "schedule": job.schedule, "enabled": job.is_enabled}))
-        })),
-        "jobs.cfg" => Value::from_iter(jobs::backup_jobs(bytes).into_iter().map(|job| {
+        }).collect::<Value>(),
+        "jobs.cfg" => jobs::backup_jobs(bytes).into_iter().map(|job| {
             let with_ids = |kind: &str, ids: &[u32]| [vec![kind.to_owned()], ids.iter().map(u32::to_string).collect()].concat();
             let selection = match job.selection {
                 Selection::Pool(pool) => vec!["pool".to_owned(), pool],
@@ -60,25 +60,25 @@ pub fn answer(file: &str, text: &str) -> Value {
                 "enabled": job.is_enabled, "repeat-missed": job.repeats_missed,
             });
             (job.id, answer)
-        })),
-        "mapping/pci.cfg" => Value::from_iter(sections.sections().filter_map(|section| {
+        }).collect::<Value>(),
+        "mapping/pci.cfg" => sections.sections().filter_map(|section| {
             let (mappings, line) = (Mappings::parse(text, "", ""), format!("hostpci0: mapping={}", section.id));
             let device = mappings.for_device(&line)?;
-            let nodes = Vec::from_iter(["pve1", "pve2", "pve3"].into_iter().filter(|node| device.is_available_on(node)));
+            let nodes: Vec<_> = ["pve1", "pve2", "pve3"].into_iter().filter(|node| device.is_available_on(node)).collect();
             let is_live = device.supports_live_migration();
             (is_live || !nodes.is_empty()).then(|| (section.id.clone(), json!({"nodes": nodes, "live": is_live})))
-        })),
+        }).collect::<Value>(),
         "domains.cfg" => json!({"tfa": sections.get("pam").and_then(|realm| realm.value("tfa"))}),
-        "sdn/zones.cfg" => Value::from_iter(sections.sections().map(|zone| {
+        "sdn/zones.cfg" => sections.sections().map(|zone| {
             (zone.id.clone(), json!({"nodes": BTreeSet::from_iter(zone.list("nodes")), "peers": zone.list("peers")}))
-        })),
+        }).collect::<Value>(),
         "datacenter.cfg" => json!({
             "network": datacenter_property(text, "migration", "network"),
             "policy": datacenter_property(text, "ha", "shutdown_policy"),
         }),
         "qemu-server/100.conf" => guest(Kind::Qemu, text),
         "lxc/100.conf" => guest(Kind::Lxc, text),
-        "list" => json!({"items": Vec::from_iter(list::items(text))}),
+        "list" => json!({"items": list::items(text).collect::<Vec<_>>()}),
         "boolean" => json!({"value": digit(boolean::parse(text))}),
         "property string" => json!({
             "file": property_string::get_default(text, "file"), "size": property_string::get(text, "size"),
@@ -90,27 +90,35 @@ pub fn answer(file: &str, text: &str) -> Value {
 
 fn guest(kind: Kind, text: &str) -> Value {
     let (config, file) = (guest_config::parse(kind, text), GuestFile::parse(kind, text));
-    let mut volumes = Vec::from_iter(config.volumes.iter().chain(&config.inactive_volumes).map(|volume| {
-        let section = format!("{:?}", volume.section).to_lowercase();
-        format!(
-            "{section} {} {} {} {}",
-            volume.key,
-            volume.storage,
-            volume.size,
-            u8::from(volume.is_replicated)
-        )
-    }));
+    let mut volumes: Vec<_> = config
+        .volumes
+        .iter()
+        .chain(&config.inactive_volumes)
+        .map(|volume| {
+            let section = format!("{:?}", volume.section).to_lowercase();
+            format!(
+                "{section} {} {} {} {}",
+                volume.key,
+                volume.storage,
+                volume.size,
+                u8::from(volume.is_replicated)
+            )
+        })
+        .collect();
     volumes.sort();
-    let snapshots = BTreeSet::from_iter(file.parts().filter_map(|part| match &part.heading {
-        Heading::Snapshot(name) => Some(name),
-        _ => None,
-    }));
+    let snapshots: BTreeSet<_> = file
+        .parts()
+        .filter_map(|part| match &part.heading {
+            Heading::Snapshot(name) => Some(name),
+            _ => None,
+        })
+        .collect();
     let startup = config.startup;
     let startup = [Some(startup.order()).filter(|order| *order != u64::MAX), Some(startup.up), startup.down];
     json!({
         "name": config.name, "onboot": config.starts_on_boot, "template": config.is_template, "locked": config.lock.is_some(),
         "memory": config.memory.to_string(), "startup": startup.map(|number| number.map(|number| number.to_string())),
         "volumes": volumes, "snapshots": snapshots, "bridge": config.bridges.first(), "firewall": config.has_firewall,
-        "id_maps": Vec::from_iter(config.id_maps.iter().map(|map| map.first_id.to_string())),
+        "id_maps": config.id_maps.iter().map(|map| map.first_id.to_string()).collect::<Vec<_>>(),
     })
 }

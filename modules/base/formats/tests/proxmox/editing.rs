@@ -19,7 +19,7 @@ fn section_files() -> impl Iterator<Item = (Dialect, SectionFile, String)> {
 
 /// Asserts that at most one line was changed or added.
 fn assert_one_line_differs(before: &str, after: &str) {
-    let [old, new] = [before, after].map(|text| Vec::from_iter(text.split_terminator('\n')));
+    let [old, new] = [before, after].map(|text| text.split_terminator('\n').collect::<Vec<_>>());
     let same_start = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
     let [old, new] = [&old[same_start..], &new[same_start..]];
     assert!(
@@ -49,8 +49,8 @@ fn setting_a_value_or_an_id_changes_one_line() {
     let mut editor = Editor(3);
     for (dialect, mut file, text) in section_files() {
         let Some(section) = file.sections_mut().last() else { continue };
-        let keys =
-            Vec::from_iter(section.settings().map(|(key, _)| key.to_owned()).chain(["new".to_owned()]));
+        let keys: Vec<_> =
+            section.settings().map(|(key, _)| key.to_owned()).chain(["new".to_owned()]).collect();
         let (key, id) = (&keys[editor.below(keys.len())], section.id.clone());
         section.set(key, "changed");
         let edited = file.to_string();
@@ -73,7 +73,7 @@ fn setting_a_value_or_an_id_changes_one_line() {
 fn removing_and_adding_a_section_leaves_the_others_as_they_are() {
     let others = |file: &SectionFile, id: &str| {
         let others = file.sections().filter(|section| section.id != id);
-        Vec::from_iter(others.map(|section| section.to_string().trim_end_matches('\n').to_owned()))
+        others.map(|section| section.to_string().trim_end_matches('\n').to_owned()).collect::<Vec<_>>()
     };
     for (dialect, mut file, text) in section_files() {
         let Some(section): Option<Section> = file.sections().next().cloned() else { continue };

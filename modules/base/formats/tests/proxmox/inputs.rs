@@ -122,7 +122,7 @@ impl Editor {
     fn expand(&mut self, template: &str) -> String {
         if let Some((before, rest)) = template.split_once('{') {
             let (choices, after) = rest.split_once('}').expect("a choice is closed");
-            let choice = self.pick(&Vec::from_iter(choices.split('|')));
+            let choice = self.pick(&choices.split('|').collect::<Vec<_>>());
             return self.expand(&format!("{before}{choice}{after}"));
         }
         let separator = self.pick(&[",", ",", ";", " ", ", ", "\t", " ; "]);

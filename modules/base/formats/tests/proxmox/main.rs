@@ -36,10 +36,10 @@ fn files_mean_the_same_as_to_proxmox_ve() {
 #[test]
 fn generated_inputs_cover_every_file() {
     let generated = inputs::generate(2000);
-    let files = std::collections::BTreeSet::from_iter(generated.iter().map(|(file, _)| file));
+    let files: std::collections::BTreeSet<_> = generated.iter().map(|(file, _)| file).collect();
     assert_eq!(files.len(), inputs::FILES.len());
     if let Ok(path) = std::env::var("INPUTS") {
         let lines = generated.iter().map(|(file, text)| format!("{}\n", json!({"file": file, "text": text})));
-        std::fs::write(path, String::from_iter(lines)).expect("a writable file");
+        std::fs::write(path, lines.collect::<String>()).expect("a writable file");
     }
 }

@@ -173,7 +173,7 @@ impl Pool {
             }
             _ => None,
         });
-        let text = Vec::from_iter(texts).join(", ");
+        let text = texts.collect::<Vec<_>>().join(", ");
         (!text.is_empty()).then(|| format!("in ZFS pool {}, {text}", self.name))
     }
 
@@ -218,7 +218,7 @@ pub(super) fn parse(text: &str) -> anyhow::Result<Vec<Pool>> {
             pools.extend((label == "pool").then(|| Pool { name: value.to_owned(), ..Pool::default() }));
         }
         let pool = pools.last_mut().with_context(|| format!("ZFS printed the unexpected line {line:?}"))?;
-        match (label, &Vec::from_iter(value.split_whitespace())[..]) {
+        match (label, &value.split_whitespace().collect::<Vec<_>>()[..]) {
             ("state", _) => value.clone_into(&mut pool.state),
             ("config", [] | ["NAME", ..]) => {}
             ("config", ["Additional", "devices", ..] | ["exact", "configuration", ..]) => {

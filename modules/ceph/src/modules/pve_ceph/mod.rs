@@ -82,7 +82,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         return Ok(session
             .outcome(
                 true,
-                format!("{own_name} would {}{}", step_names.join(", "), String::from_iter(storages)),
+                format!("{own_name} would {}{}", step_names.join(", "), storages.collect::<String>()),
             )
             .returning(Output { did: step_names }));
     }

@@ -202,7 +202,7 @@ fn destroy_ceph(node: &Node, check_mode: bool, args: Args, fsid: String) -> Modu
         let removed =
             session.inspect("list what would be removed", |node| destroy::describe(node, &request))?;
         let disks = request.disks.iter().map(|disk| format!(", and wipe {disk}"));
-        let message = format!("would remove Ceph and its data from {own_name}{}", String::from_iter(disks));
+        let message = format!("would remove Ceph and its data from {own_name}{}", disks.collect::<String>());
         let outcome = session.outcome(true, message).diff(ansible_module::Diff::text(
             &format!("Ceph on {own_name}"),
             removed,

@@ -19,7 +19,7 @@ impl TryFrom<spec::Args> for DesiredState {
         };
         let mut hosts = Vec::new();
         let inventory_disks = args.disks.unwrap_or_default();
-        let names = Vec::from_iter(args.nodes.iter().map(|node| (&*node.name, node.host.as_deref())));
+        let names: Vec<_> = args.nodes.iter().map(|node| (&*node.name, node.host.as_deref())).collect();
         disk_lists::ensure_known_nodes("pve_ceph_osds", &inventory_disks, &names)?;
         for node in args.nodes {
             let listed = disk_lists::of_node(&inventory_disks, &node.name, node.host.as_deref());

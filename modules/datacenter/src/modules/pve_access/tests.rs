@@ -153,7 +153,7 @@ fn rotation_changes_the_secret_and_revocation_removes_everything() {
     let rotated = call(&fake, json!({"rotate": ["ansible"]}));
     assert_eq!(rotated["did"], json!(["replace the secret of token ansible@pve!api"]), "{rotated:?}");
     let new_secret = secret_of(&fake, "ansible", true);
-    let groups = Vec::from_iter(new_secret.as_str().unwrap().split('-').map(str::len));
+    let groups: Vec<_> = new_secret.as_str().unwrap().split('-').map(str::len).collect();
     assert!(new_secret != old_secret && groups == [8, 4, 4, 4, 12], "{new_secret}");
 
     assert_eq!(call(&fake, json!({"revoke": ["ansible"]}))["names"], json!([]));

@@ -80,7 +80,7 @@ fn check_and_apply(
         Subject { node, own_name: &own_name, other_members: &other_members, current: &current, desired };
     let checks = steps.run(node, "run the checks", || {
         let selection = Selection::ignoring(&ignore);
-        let checks = Vec::from_iter(selection.selected(CHECKS));
+        let checks: Vec<_> = selection.selected(CHECKS).collect();
         node.parallel_map(&checks, checks.len(), |check| selection.run_one(check, &subject))
     });
     let refusals = fatal_lines(&checks);

@@ -117,13 +117,14 @@ fn describe_ceph(
         ("metadata_servers", &status.metadata_servers),
     ];
     for (kind, hosts) in daemons {
-        writer.variable(&format!("pve_ceph_{kind}"), json!(Vec::from_iter(hosts.iter().filter(is_member))));
+        writer
+            .variable(&format!("pve_ceph_{kind}"), json!(hosts.iter().filter(is_member).collect::<Vec<_>>()));
     }
     let storages = observe::storage_list(node)?;
     let local_ceph = formats::storages::LocalCeph { monitors: &conf.monitors };
     writer.variable(
         "pve_ceph_pools",
-        json!(Vec::from_iter(facts.pools.iter().filter(|pool| local_ceph.has_pool(&storages, pool)))),
+        json!(facts.pools.iter().filter(|pool| local_ceph.has_pool(&storages, pool)).collect::<Vec<_>>()),
     );
     let mut osds = Map::new();
     for name in status.osds.keys().filter(is_member) {
@@ -135,7 +136,7 @@ fn describe_ceph(
         };
         match disk_names {
             Ok(disks) => {
-                let named_disks = Vec::from_iter(disks.iter().flatten());
+                let named_disks: Vec<_> = disks.iter().flatten().collect();
                 if named_disks.is_empty() || named_disks.len() < disks.len() {
                     writer.omissions.push(format!(
                         "pve_ceph_osds omits the OSDs on {name} whose disks have no persistent name"

@@ -29,7 +29,7 @@ fn inventory_contains_nodes_links_quorum_device_and_ha_rules() {
     let result = call(&fake);
     let text = result["inventory"].as_str().unwrap();
     assert_eq!(
-        Vec::from_iter(text.lines().filter(|line| !line.is_empty() && !line.starts_with(';'))),
+        text.lines().filter(|line| !line.is_empty() && !line.starts_with(';')).collect::<Vec<_>>(),
         [
             "[proxmox_nodes]",
             "pve1 ansible_host=10.88.0.11 pve_link0=10.88.0.11 pve_link2=fd00::1,priority=9 pve_nodeid=1",

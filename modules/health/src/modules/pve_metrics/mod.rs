@@ -91,7 +91,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     if !is_ceph_current {
         files.push_str(&describe(monitor::ceph::files(), ceph_port.is_some()));
     }
-    let commands = String::from_iter(commands.iter().map(|args| args.join(" ") + "\n"));
+    let commands: String = commands.iter().map(|args| args.join(" ") + "\n").collect();
     for (header, text) in [(SIDE_EFFECTS, files), ("commands for Ceph", commands)] {
         if !text.is_empty() {
             outcome = outcome.diff(Diff::text(header, "", text));

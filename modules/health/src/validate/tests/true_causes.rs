@@ -10,7 +10,7 @@ fn errors(nodes: &[&Fake]) -> Vec<String> {
         let Inspection { facts, checks, .. } = inspect(&fake.node(), &expected, Duration::from_secs(1));
         NodeObservation { node: facts.node.clone(), facts: Some(facts), checks, ..NodeObservation::default() }
     };
-    let problems = problems(&Vec::from_iter(nodes.iter().map(observe)), &[]);
+    let problems = problems(&nodes.iter().map(observe).collect::<Vec<_>>(), &[]);
     let errors = problems.iter().filter(|problem| problem.severity == formats::finding::Severity::Error);
     errors.map(|problem| format!("[{}] {}: {}", problem.id, problem.finding, problem.hint)).collect()
 }

@@ -79,11 +79,15 @@ fn inspect_node(node: &Node, args: &Args, check_mode: bool) -> WorkResult<Output
     if !problems.is_empty() {
         return Err(refusal(&problems));
     }
-    let msg =
-        match Vec::from_iter(renames.iter().map(|it| format!("{} becomes {}", it.from, it.to))).join(", ") {
-            described if described.is_empty() => "all members have their requested names".to_owned(),
-            described => described,
-        };
+    let msg = match renames
+        .iter()
+        .map(|it| format!("{} becomes {}", it.from, it.to))
+        .collect::<Vec<_>>()
+        .join(", ")
+    {
+        described if described.is_empty() => "all members have their requested names".to_owned(),
+        described => described,
+    };
     let as_label = |name: &str| format!("\"node\": \"{name}\"");
     let own_rename = renames.iter().find(|rename| [&rename.from, &rename.to].contains(&&own_name));
     let is_busy = members.list.iter().any(|member| member.facts.operation.is_some());

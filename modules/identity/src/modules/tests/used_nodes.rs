@@ -69,7 +69,7 @@ fn tunnels_follow_a_peer_without_a_reload() {
     for (path, text) in SDN {
         assert_eq!(fake.machine().read(path), text.replace('@', "10.88.0.22"));
     }
-    let commands = Vec::from_iter(fake.calls().into_iter().filter(|line| line.starts_with("bridge fdb")));
+    let commands: Vec<_> = fake.calls().into_iter().filter(|line| line.starts_with("bridge fdb")).collect();
     let expected = [
         "bridge fdb append 00:00:00:00:00:00 dev vxlan_v dst 10.88.0.22 self",
         "bridge fdb delete 00:00:00:00:00:00 dev vxlan_v dst 10.88.0.12 self",

@@ -170,7 +170,7 @@ fn grub_falls_back_to_the_debian_kernel_despite_custom_menu_entries() {
         calls.iter().find_map(|line| line.split_once(" fallback=")?.1.parse().ok()).unwrap();
     // update-grub would put the output of these scripts in front of the existing entries.
     let scripts = || read_tree(&fake.path("/etc/grub.d"));
-    let mut menu = String::from_iter(scripts().into_values().map(|text| String::from_utf8(text).unwrap()));
+    let mut menu: String = scripts().into_values().map(|text| String::from_utf8(text).unwrap()).collect();
     menu.push_str(&fake.machine().read("/boot/grub/grub.cfg"));
     let entry = menu.split("menuentry '").nth(fallback + 1).unwrap();
     assert!(entry.contains(&format!("linux /boot/vmlinuz-{DEBIAN}\n")), "{entry}");
@@ -330,8 +330,8 @@ fn preview_mentions_every_file_that_the_first_stage_writes() {
     let root = fake.path("/");
     let after = state(&fake);
     let changed = after.iter().filter(|(path, text)| before.get(*path) != Some(*text));
-    let mut paths =
-        Vec::from_iter(changed.map(|(path, _)| format!("/{}", path.strip_prefix(&root).unwrap().display())));
+    let mut paths: Vec<_> =
+        changed.map(|(path, _)| format!("/{}", path.strip_prefix(&root).unwrap().display())).collect();
     paths.retain(|path| path.starts_with("/etc/") && !path.starts_with("/etc/systemd/system/"));
     assert!(paths.contains(&GRUB_DEFAULTS.to_owned()), "{paths:?}");
     paths.retain(|path| !preview.contains(path.as_str()) && path != "/etc/logrotate.d/sddc-pve");

@@ -94,11 +94,11 @@ fn number_of_commands_does_not_grow_with_the_number_of_cleared_interfaces() {
                  vmbr{id} # sddc.pve\n"
             )
         };
-        let text = INSTALLED.to_owned() + &String::from_iter((1..=count).map(stanza));
+        let text = INSTALLED.to_owned() + &(1..=count).map(stanza).collect::<String>();
         let fake = node().with_network(&text);
         fake.write(FILE, &text);
-        let interfaces =
-            Value::from_iter((1..=count).map(|id| json!({"name": format!("vmbr{id}"), "routes": []})));
+        let interfaces: Value =
+            (1..=count).map(|id| json!({"name": format!("vmbr{id}"), "routes": []})).collect();
         let call = invocation(&MODULE, json!({"cluster_name": "oracle", "interfaces": interfaces}));
         let result = fields(run_module(run, &fake.node(), &call));
         assert_eq!(result.get("changed"), Some(&json!(true)), "{result:?}");
@@ -248,7 +248,7 @@ fn boot_restores_an_unconfirmed_file_before_the_network_starts() {
     let unit = fake.machine().read(UNIT);
     let dependencies = |key: &str| {
         let values = unit.lines().filter_map(|line| line.strip_prefix(key));
-        Vec::from_iter(values.flat_map(str::split_whitespace))
+        values.flat_map(str::split_whitespace).collect::<Vec<_>>()
     };
     assert_eq!(dependencies("DefaultDependencies="), ["no"], "{unit}");
     assert_eq!(dependencies("After="), ["local-fs.target"], "{unit}");

@@ -188,10 +188,9 @@ fn running_machines(node: &Node, args: &Args) -> BTreeMap<String, String> {
     let uninspected = args.nodes.iter().filter(|desired| desired.info.is_none() && is_requested(desired));
     let uninspected =
         uninspected.filter_map(|desired| Some((desired, desired.address.parse::<IpAddr>().ok()?)));
-    let ports =
-        Vec::from_iter(uninspected.flat_map(|(desired, address)| {
-            PROBED_PORTS.map(|port| (desired, SocketAddr::new(address, port)))
-        }));
+    let ports: Vec<_> = uninspected
+        .flat_map(|(desired, address)| PROBED_PORTS.map(|port| (desired, SocketAddr::new(address, port))))
+        .collect();
     let probes = node.parallel_map(&ports, NETWORK_CONCURRENCY, |(desired, address)| {
         let is_reachable = node.connect(*address, Duration::from_secs(2)).is_ok();
         is_reachable.then(|| (desired.name.clone(), format!("port {}", address.port())))

@@ -44,14 +44,17 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         entry.fingerprint().is_some_and(|fingerprint| fingerprints.contains(&fingerprint))
     };
     let keys_where = |predicate: &dyn Fn(&Entry) -> bool| {
-        BTreeSet::from_iter(entries.iter().filter(|entry| predicate(entry)).map(|entry| entry.key.clone()))
+        entries
+            .iter()
+            .filter(|entry| predicate(entry))
+            .map(|entry| entry.key.clone())
+            .collect::<BTreeSet<_>>()
     };
 
-    let recorded = Vec::from_iter(
-        revoked_keys::parse_record(&record)
-            .filter(|(_, owner)| *owner == name)
-            .map(|(key, _)| key.to_owned()),
-    );
+    let recorded: Vec<_> = revoked_keys::parse_record(&record)
+        .filter(|(_, owner)| *owner == name)
+        .map(|(key, _)| key.to_owned())
+        .collect();
     let member_record = member_keys::Record::read(node)?;
     let fingerprints = [request.root_keys.clone(), recorded.clone(), member_record.keys_of(name)].concat();
     let node_keys =
@@ -78,8 +81,11 @@ pub(super) fn find(node: &Node, request: &Request, addresses: &[String]) -> anyh
         let after = root_access::without_keys(&before, &keys.to_revoke);
         keys.file_edits.extend((after != before).then_some(Edit { path, before, after }));
     }
-    keys.to_record =
-        if request.rejoins { keys.to_revoke.clone() } else { Vec::from_iter(obsolete_keys.iter().cloned()) };
+    keys.to_record = if request.rejoins {
+        keys.to_revoke.clone()
+    } else {
+        obsolete_keys.iter().cloned().collect::<Vec<_>>()
+    };
     let updated_record = revoked_keys::with_keys(&record, name, &keys.to_record);
     keys.record_edit = (updated_record != record).then(|| Edit {
         path: RECORD_PATH.to_owned(),

@@ -136,7 +136,7 @@ fn reference_warning(
         value == name || !value.contains('/') && text::addresses(value).iter().any(|it| is_own(it.addr()))
     };
     let mentions = etc_pve::mentions(path, &encoding::decode(content), &SUBJECTS).into_iter();
-    let mut entries = Vec::from_iter(mentions.filter(|it| is_node(&it.value)).map(|it| it.entry));
+    let mut entries: Vec<_> = mentions.filter(|it| is_node(&it.value)).map(|it| it.entry).collect();
     entries.dedup();
     // Proxmox VE itself corrects the source of a job whose guest has moved (PVE/ReplicationState.pm, `job_status`).
     if path == replication::JOBS {

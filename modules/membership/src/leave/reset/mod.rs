@@ -235,7 +235,7 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     }
     let files = observe::etc_pve::files(node)?;
     let configs = files.iter().filter(|path| etc_pve::kind(path) == Some(Kind::GuestConfig));
-    let guests = Vec::from_iter(configs.filter_map(|path| etc_pve::owner(path, Subject::Guest)));
+    let guests: Vec<_> = configs.filter_map(|path| etc_pve::owner(path, Subject::Guest)).collect();
     high_availability::retain_resources(node, &guests)?;
     shared_storages::remove(node, &request.storages)?;
     if request.drops_replication {

@@ -29,20 +29,21 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let entries = pve_inventory_info::hosts(args.hosts)?;
     // Only explicit settings may move a link, so the defaults for a joining node are discarded.
     let specified = hosts::nodes(&entries, &cluster_name).into_iter().zip(entries);
-    let nodes = Vec::from_iter(specified.map(|(node, host)| DesiredNode {
-        links: host.links,
-        address: String::new(),
-        ..node
-    }));
+    let nodes: Vec<_> = specified
+        .map(|(node, host)| DesiredNode { links: host.links, address: String::new(), ..node })
+        .collect();
 
     let mut session =
         Session::begin(node, args.timeout, check_mode, Request::KIND, |_| links::target(&cluster_name))?;
     session.audit = args.audit;
     session.describe_attempt(&cluster_name, None, nodes.iter().map(|node| node.name.clone()).collect());
     let context = format!("the links of {cluster_name:?} were not changed");
-    let key_problems = Vec::from_iter(nodes.iter().filter_map(|node| {
-        Some(format!("on {}, {}: run sddc.pve.recover", node.name, node.facts()?.authkey_problem()?))
-    }));
+    let key_problems: Vec<_> = nodes
+        .iter()
+        .filter_map(|node| {
+            Some(format!("on {}, {}: run sddc.pve.recover", node.name, node.facts()?.authkey_problem()?))
+        })
+        .collect();
     if !key_problems.is_empty() {
         return Err(session.refusal(&context, &key_problems));
     }
@@ -58,7 +59,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         .map_err(|problems| session.refusal(&context, &problems))?;
     let changes = session.inspect("plan the order of the changes", |_| status.running.changes(&desired))?;
     let has_changes = !changes.is_empty() || status.is_rejected;
-    let steps = Vec::from_iter(changes.iter().map(Change::to_string));
+    let steps: Vec<_> = changes.iter().map(Change::to_string).collect();
     let steps = if steps.is_empty() {
         "update corosync.conf to match the links in use".to_owned()
     } else {
@@ -112,9 +113,9 @@ fn add_without_quorum(
     check_mode: bool,
 ) -> ModuleResult<Output> {
     let (node, before, after) = (session.node, plan.before.render(), plan.after.render());
-    let steps = Vec::from_iter(plan.changes.iter().map(Change::to_string)).join(", ");
+    let steps = plan.changes.iter().map(Change::to_string).collect::<Vec<_>>().join(", ");
     let msg = if check_mode {
-        let later = Vec::from_iter(plan.later_changes.iter().map(Change::to_string)).join(", ");
+        let later = plan.later_changes.iter().map(Change::to_string).collect::<Vec<_>>().join(", ");
         let later = if later.is_empty() { later } else { format!(". Afterwards: {later}") };
         format!(
             "the members of {cluster_name:?} are not connected, so each one would be given the new corosync.conf \

@@ -17,7 +17,7 @@ fn cluster() -> Fake {
 fn args(links: &[(u8, u8)]) -> Value {
     let host = |id: u8| {
         let link = |(number, network): &(u8, u8)| json!({"number": number, "address": format!("10.{network}.0.1{id}")});
-        json!({"host": format!("pve{id}"), "links": Vec::from_iter(links.iter().map(link))})
+        json!({"host": format!("pve{id}"), "links": links.iter().map(link).collect::<Vec<_>>()})
     };
     json!({"cluster_name": "oracle", "hosts": [host(1), host(2), host(3)]})
 }
@@ -34,7 +34,7 @@ fn links(fake: &Fake) -> String {
     let link = |(number, link): (&u8, &formats::corosync_conf::ClusterLink)| {
         format!("{number} {} {}", link.addresses["pve2"], link.priority().unwrap_or(0))
     };
-    Vec::from_iter(links.iter().map(link)).join(", ")
+    links.iter().map(link).collect::<Vec<_>>().join(", ")
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
     }
     let mut join_data = Map::new();
     let admitted = decision.to_admit.iter().map(|new_node| &new_node.name);
-    let joining_nodes = Vec::from_iter(admitted.chain(&decision.pending).cloned());
+    let joining_nodes: Vec<_> = admitted.chain(&decision.pending).cloned().collect();
     // Every node with a public key gets join data, even if it is online. Its join may have been interrupted, in which
     // case it must start over.
     for (requested, key) in

@@ -33,7 +33,7 @@ fn restore_quorum(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps)
     let own_facts = lost_members::gather_stable_facts(node, &lost_names)?;
     let plan = lost_members::plan(cluster, &own_facts, &args.nodes, &lost_names)
         .map_err(|problems| anyhow::anyhow!(refusal_message(problems)))?;
-    let survivors = Vec::from_iter(plan.after.nodes().into_iter().map(|member| member.name));
+    let survivors: Vec<_> = plan.after.nodes().into_iter().map(|member| member.name).collect();
     let description = format!("{cluster:?} consists of {}", survivors.join(", "));
     if !survivors.contains(&own_facts.node) || !plan.has_changes(node)? {
         return Ok(Outcome::unchanged(description).returning(Output { survivors }));
@@ -74,7 +74,7 @@ fn restore_quorum(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps)
 fn follow_up_notes(node: &Node, plan: &Plan, lost_names: &[String]) -> anyhow::Result<Vec<String>> {
     let mut notes = Vec::new();
     for name in lost_names {
-        let guests = Vec::from_iter(observe::guests(node, name)?.iter().map(u32::to_string)).join(", ");
+        let guests = observe::guests(node, name)?.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
         if !guests.is_empty() {
             notes.push(format!(
                 "{name} hosted guests {guests}: HA recovers those that it manages; move the others out of \

@@ -23,7 +23,7 @@ fn call(responding: &[&Fake], lost_names: &str, check_mode: bool) -> Map<String,
         let facts = gather(&fake.node(), Duration::from_secs(1));
         json!({"name": facts.node, "address": facts.address, "info": facts})
     };
-    let nodes = Vec::from_iter(responding.iter().map(node_entry));
+    let nodes: Vec<_> = responding.iter().map(node_entry).collect();
     let mut call =
         invocation(&MODULE, json!({"cluster_name": "oracle", "nodes": nodes, "gone": [lost_names]}));
     call.check_mode = check_mode;

@@ -54,7 +54,7 @@ fn row(node: &DesiredNode) -> String {
     let conf = facts.cluster.as_ref();
     let online =
         conf.into_iter().flat_map(|conf| &conf.nodes).filter(|conf_node| conf_node.online == Some(true));
-    let online = Vec::from_iter(online.map(|conf_node| conf_node.name.as_str()));
+    let online: Vec<_> = online.map(|conf_node| conf_node.name.as_str()).collect();
     let state = serde_json::json!(facts.state);
     format!(
         "{:16} {:12} {:7} {:9} {}",

@@ -113,7 +113,7 @@ fn check_ha_inactive(facts: &NodeFacts, args: &Args) -> Option<String> {
 }
 
 fn check_tasks(dependents: &Dependents) -> Option<String> {
-    let tasks = Vec::from_iter(dependents.tasks.iter().map(ToString::to_string)).join(" and ");
+    let tasks = dependents.tasks.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
     (!tasks.is_empty()).then(|| {
         format!("it is busy with {tasks}, which would fail when pmxcfs stops: wait until that has finished")
     })

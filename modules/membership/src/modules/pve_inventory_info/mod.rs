@@ -55,7 +55,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
         return Err(Failure::new(errors.join("; ")));
     }
     // A node that is being removed, for example, does not have to be in the inventory.
-    let named = Vec::from_iter(found.values().filter_map(Value::as_str).filter(|_| !args.must_be_complete));
+    let named: Vec<_> = found.values().filter_map(Value::as_str).filter(|_| !args.must_be_complete).collect();
     let missing = missing_members_problem(&nodes, &cluster_name, &named);
     if let Some(problem) = missing.as_ref().filter(|_| args.must_be_complete) {
         return Err(Failure::new(format!("nothing was changed, because {problem}")));
@@ -125,7 +125,7 @@ pub fn missing_members_problem(
         })
     };
     let members = cluster.nodes.iter().map(|member| member.name.as_str());
-    let missing = Vec::from_iter(members.filter(|name| !is_listed(name) && !excepted.contains(name)));
+    let missing: Vec<_> = members.filter(|name| !is_listed(name) && !excepted.contains(name)).collect();
     // A host that is known only by its address has not responded, and could be any member.
     let unidentified = nodes.iter().filter(|node| !is_name(&node.name)).count();
     (missing.len() > unidentified).then(|| {

@@ -160,7 +160,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     cleared_by_separation
         .extend((!offline.is_empty() && offline.iter().all(is_separated)).then_some("forced-quorum"));
     let configured_names = cluster.nodes.iter().map(|node| node.name.clone());
-    let staying = Vec::from_iter(configured_names.filter(|name| !leaving_names.contains(name)));
+    let staying: Vec<_> = configured_names.filter(|name| !leaving_names.contains(name)).collect();
     let is_participating = |name: &&String| members.iter().any(|(node, _)| node.name == **name);
     let remaining = other_nodes.filter(|node| staying.contains(&node.name)).filter_map(DesiredNode::facts);
     let leaving = args.nodes.iter().filter(|node| leaving_names.contains(&node.name));
@@ -252,8 +252,8 @@ fn plan_qdevice(
     }
     let has_responded =
         |name: &&str| args.nodes.iter().any(|node| node.name == *name && node.facts().is_some());
-    let unreachable =
-        Vec::from_iter(online().map(|node| node.name.as_str()).filter(|name| !has_responded(name)));
+    let unreachable: Vec<_> =
+        online().map(|node| node.name.as_str()).filter(|name| !has_responded(name)).collect();
     ensure!(
         unreachable.is_empty(),
         "the quorum device must be removed while nodes leave, which requires {} to take part in this run: make every \
@@ -262,7 +262,7 @@ fn plan_qdevice(
     );
     let final_nodes = if args.returns { cluster.nodes.iter().collect() } else { staying };
     let is_still_useful =
-        qdevice::is_useful(&Vec::from_iter(final_nodes.into_iter().map(ClusterNode::to_conf_node)));
+        qdevice::is_useful(&final_nodes.into_iter().map(ClusterNode::to_conf_node).collect::<Vec<_>>());
     Ok(Some(if is_still_useful { DeviceOutcome::Restored } else { DeviceOutcome::Removed }))
 }
 

@@ -85,8 +85,9 @@ pub(super) fn controllers(unit: &str) -> BTreeSet<SocketAddr> {
 /// Whether the unit `after` allows everything that `before` allows, and loads its rules in the same way.
 pub(super) fn only_adds_sources(before: &str, after: &str) -> bool {
     let is_rule = |line: &&str| line.contains("-A SDDC-PVE ");
-    let script = |unit| Vec::from_iter(str::lines(unit).filter(|line| !is_rule(line)));
-    let rules = |unit| BTreeSet::from_iter(str::lines(unit).filter(is_rule).flat_map(one_rule_per_source));
+    let script = |unit| str::lines(unit).filter(|line| !is_rule(line)).collect::<Vec<_>>();
+    let rules =
+        |unit| str::lines(unit).filter(is_rule).flat_map(one_rule_per_source).collect::<BTreeSet<_>>();
     script(before) == script(after) && rules(before).is_subset(&rules(after))
 }
 

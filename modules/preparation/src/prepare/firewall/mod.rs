@@ -158,7 +158,7 @@ fn links_in_use(node: &Node, sources: &[String]) -> anyhow::Result<Vec<String>> 
         .map_err(|error| {
             anyhow!("cannot read the link addresses from {LOCAL_CONF} ({error}): run sddc.pve.recover")
         })?;
-    let networks = Vec::from_iter(sources.iter().filter_map(|source| source.parse::<Network>().ok()));
+    let networks: Vec<_> = sources.iter().filter_map(|source| source.parse::<Network>().ok()).collect();
     let is_needed = |(number, address): &(u8, String)| {
         *number == 0 || !networks.iter().any(|network| network.contains(address))
     };

@@ -57,8 +57,8 @@ fn prepare(node: &Node, args: &Args, check_mode: bool) -> WorkResult<Output> {
     }
     let outcome = |msg: String| warnings.iter().fold(Outcome::unchanged(msg), Outcome::warn);
     if check_mode {
-        let guests =
-            Vec::from_iter(running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()));
+        let guests: Vec<_> =
+            running_guests(node, &own_name)?.iter().map(|(vmid, _)| vmid.to_string()).collect();
         let guests = if guests.is_empty() { "none".to_owned() } else { guests.join(", ") };
         return Ok(outcome(format!("running guests on {own_name}: {guests}")));
     }

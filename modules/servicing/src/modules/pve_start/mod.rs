@@ -123,7 +123,7 @@ fn start_in_background(
 }
 
 fn format_ids(ids: impl Iterator<Item = u32>) -> String {
-    let ids = Vec::from_iter(ids.map(|vmid| vmid.to_string()));
+    let ids: Vec<_> = ids.map(|vmid| vmid.to_string()).collect();
     if ids.is_empty() { "no guests".to_owned() } else { format!("guest(s) {}", ids.join(", ")) }
 }
 

@@ -88,7 +88,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Output> {
         report.push(format!("{name}: {}", updates.report_line(settings.reboot)));
     }
     due_nodes.sort_by_key(|(rank, _)| *rank);
-    let order = Vec::from_iter(due_nodes.into_iter().map(|(_, name)| name));
+    let order: Vec<_> = due_nodes.into_iter().map(|(_, name)| name).collect();
     let (in_service, could_keep_guests): (Vec<_>, _) =
         without_reboot.into_iter().partition(|name| args.settings_of(name).keeps_guests);
     let evacuated = order.iter().filter(|name| !in_service.contains(name)).cloned().collect();

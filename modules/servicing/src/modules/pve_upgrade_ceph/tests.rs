@@ -122,7 +122,8 @@ fn rerun_restarts_each_daemon_once_and_restores_the_settings_after_a_kill_at_any
                 assert!(!result.contains_key("failed"), "{moment}: {result:?}");
             }
             let changes = fake.machine().read("/changes");
-            let matching = |text: &str| Vec::from_iter(changes.lines().filter(|line| line.contains(text)));
+            let matching =
+                |text: &str| changes.lines().filter(|line| line.contains(text)).collect::<Vec<_>>();
             assert_eq!(
                 matching("restart"),
                 KINDS.map(|kind| format!("restart ceph-{kind}@3.service")),

@@ -172,8 +172,8 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
             display_name(to)
         ));
         for (part, label) in PARTS {
-            let names =
-                Vec::from_iter(hop_steps.iter().filter(|step| step.part == part).map(|step| &*step.node));
+            let names: Vec<_> =
+                hop_steps.iter().filter(|step| step.part == part).map(|step| &*step.node).collect();
             plan.report.extend((!names.is_empty()).then(|| format!("  {label}: {}", names.join(", "))));
         }
         plan.ceph.extend(hop_steps);
@@ -184,8 +184,8 @@ fn plan_ceph_only(mut nodes: Nodes<'_>, to: u32) -> anyhow::Result<Plan> {
         // This step changes nothing, but it reports the manual steps, which an interrupted run may not have shown.
         plan.ceph.extend(ceph_steps(nodes, to).into_iter().filter(|step| step.part == Part::Require));
     }
-    let without_source =
-        Vec::from_iter(nodes.iter().filter(|(_, info)| info.ceph_release.is_none()).map(|(name, _)| *name));
+    let without_source: Vec<_> =
+        nodes.iter().filter(|(_, info)| info.ceph_release.is_none()).map(|(name, _)| *name).collect();
     if !without_source.is_empty() {
         plan.warnings.push(format!(
             "{}: the Ceph library will not be upgraded, because there is no Ceph package source. Add the source that \
@@ -404,7 +404,7 @@ mod tests {
         for (newest, expected) in [(19, &[19, 20][..]), (20, &[20])] {
             let steps = planned_ceph_only(&with_ceph(18, newest), "tentacle", &[]).unwrap().ceph;
             let final_steps = steps.iter().filter(|step| step.part == Part::Require);
-            assert_eq!(Vec::from_iter(final_steps.map(|step| step.to)), expected);
+            assert_eq!(final_steps.map(|step| step.to).collect::<Vec<_>>(), expected);
         }
     }
 

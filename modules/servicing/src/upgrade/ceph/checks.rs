@@ -215,9 +215,13 @@ fn uses_no_removed_module(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let removed: Vec<&str> =
         subject.daemon_upgrade_path()?.iter().flat_map(|release| release.removed_modules).copied().collect();
     let enabled = inspect::enabled_modules(subject.node, &removed)?;
-    let enabled_names = Vec::from_iter(enabled.iter().map(|module| module.name)).join(", ");
-    let used_names =
-        Vec::from_iter(enabled.iter().filter(|module| module.is_used).map(|module| module.name)).join(", ");
+    let enabled_names = enabled.iter().map(|module| module.name).collect::<Vec<_>>().join(", ");
+    let used_names = enabled
+        .iter()
+        .filter(|module| module.is_used)
+        .map(|module| module.name)
+        .collect::<Vec<_>>()
+        .join(", ");
     let finding = format!(
         "the upgrade disables these manager modules: {enabled_names} (not available in {})",
         display_name(subject.to)

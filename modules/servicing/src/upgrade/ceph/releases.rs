@@ -121,8 +121,9 @@ mod tests {
 
     #[test]
     fn release_is_skipped_only_if_the_table_allows_it() {
-        let numbers =
-            |from, to| Vec::from_iter(upgrade_path(from, to).unwrap().iter().map(|release| release.number));
+        let numbers = |from, to| {
+            upgrade_path(from, to).unwrap().iter().map(|release| release.number).collect::<Vec<_>>()
+        };
         assert_eq!(numbers(18, 20), [20]);
         assert_eq!(numbers(19, 20), [20]);
         assert_eq!(numbers(19, 21), [20, 21]);

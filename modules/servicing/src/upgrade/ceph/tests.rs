@@ -35,7 +35,7 @@ fn member(release: u32) -> (Fake, Answers) {
     fake.on(|machine, cmd| {
         let line = cmd.line();
         let numbers = |text: &str| {
-            Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).flat_map(str::parse::<u32>))
+            text.split(|c: char| !c.is_ascii_digit()).flat_map(str::parse::<u32>).collect::<Vec<_>>()
         };
         let is_older = line.contains("--compare-versions") && numbers(&cmd.args[1]) < numbers(&cmd.args[3]);
         let is_new = line.contains("--simulate")

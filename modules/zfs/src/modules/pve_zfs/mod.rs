@@ -65,8 +65,8 @@ fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Modu
     let (action, did) = match planned {
         Ok(planned) => planned,
         Err(error) => {
-            let refusals =
-                Vec::from_iter(format!("{error:#}").lines().map(|line| format!("{own_name}: {line}")));
+            let refusals: Vec<_> =
+                format!("{error:#}").lines().map(|line| format!("{own_name}: {line}")).collect();
             let msg = format!("nothing was changed: pool {name} cannot be set up\n{}", refusals.join("\n"));
             let must_fail = args.fail_on_refuse || is_import && error.is::<UnsafeToJoin>();
             if is_import && !must_fail {
@@ -180,7 +180,7 @@ fn inventory_disks(args: &Args) -> anyhow::Result<BTreeMap<&str, Vec<String>>> {
     let (Some(values), Some(hosts)) = (&args.inventory_disks, &args.hosts) else {
         return Ok(BTreeMap::new());
     };
-    let nodes = Vec::from_iter(hosts.iter().map(|(name, host)| (name.as_str(), Some(host.as_str()))));
+    let nodes: Vec<_> = hosts.iter().map(|(name, host)| (name.as_str(), Some(host.as_str()))).collect();
     disk_lists::ensure_known_nodes("pve_zfs_disks", values, &nodes)?;
     let path = |value: &Value| {
         let path = value.as_str().map(str::to_owned);

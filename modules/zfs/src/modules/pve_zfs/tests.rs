@@ -45,7 +45,7 @@ fn with_zfs(fake: Fake, importable: Option<&str>) -> Fake {
     );
     fake.answer("zpool import", 0, "");
     fake.on(|machine, cmd| {
-        let args = Vec::from_iter(cmd.args.iter().map(String::as_str));
+        let args: Vec<_> = cmd.args.iter().map(String::as_str).collect();
         let value = |key: &str| args[args.iter().position(|arg| *arg == key).unwrap() + 1];
         let mut output = Output { code: Some(0), ..Output::default() };
         match (cmd.program.as_str(), &args[..]) {

@@ -52,11 +52,10 @@ pub fn cluster(hosts: &[Host]) -> Option<&ClusterConfig> {
 
 /// Says which host is in which cluster, if they are not all in the same one. Standalone nodes do not count.
 pub fn different_clusters(hosts: &[Host]) -> Option<String> {
-    let names = Vec::from_iter(
-        hosts.iter().filter_map(|host| Some((&host.host, &facts(host)?.cluster.as_ref()?.name))),
-    );
+    let names: Vec<_> =
+        hosts.iter().filter_map(|host| Some((&host.host, &facts(host)?.cluster.as_ref()?.name))).collect();
     let (_, first) = names.first()?;
-    let pairs = Vec::from_iter(names.iter().map(|(host, name)| format!("{host} in {name}")));
+    let pairs: Vec<_> = names.iter().map(|(host, name)| format!("{host} in {name}")).collect();
     names.iter().any(|(_, name)| name != first).then(|| pairs.join(", "))
 }
 

@@ -113,7 +113,7 @@ fn rules_follow_the_members_and_policy_and_a_disabled_rule_stays_disabled() {
 fn all_nodes_of_a_large_cluster_compute_the_same_lists_within_the_web_ui_limit() {
     let (fake, addresses) = (
         member_with_firewall(EXISTING_CONFIG, 1, "112"),
-        Vec::from_iter((100..150).map(|n| format!("192.168.100.{n}"))),
+        (100..150).map(|n| format!("192.168.100.{n}")).collect::<Vec<_>>(),
     );
     let computed_by = |index: usize| {
         let (mut peers, address) = (addresses.clone(), Ipv4Addr::new(192, 168, 100, 20));
@@ -124,5 +124,5 @@ fn all_nodes_of_a_large_cluster_compute_the_same_lists_within_the_web_ui_limit()
     let text = computed_by(0);
     assert_eq!(text, computed_by(40));
     let lists = text.split(' ').filter(|token| token.starts_with("192."));
-    assert_eq!(Vec::from_iter(lists.map(str::len)), [511, 287]);
+    assert_eq!(lists.map(str::len).collect::<Vec<_>>(), [511, 287]);
 }

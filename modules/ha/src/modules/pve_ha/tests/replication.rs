@@ -15,15 +15,14 @@ fn cluster(on_pve2: &str, on_pve3: &str) -> Fake {
     set_state(&fake, SYNCED);
     fake.on(|machine, cmd| {
         let mut output = Output { code: Some(0), ..Output::default() };
-        match &Vec::from_iter(cmd.args.iter().map(String::as_str))[..] {
+        match &cmd.args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             [STATES] => output.stdout = machine.read(STATES),
             ["schedule-now", _] => {
                 machine.write(STATES, machine.read(STATES).replace(r#""fail_count":1,"last_try":7"#, SYNCED))
             }
             [_, "pvesh", "create", "/cluster/replication", "--id", id, "--type", "local", options @ ..] => {
-                let settings = String::from_iter(
-                    options.chunks(2).map(|pair| format!("\t{} {}\n", &pair[0][2..], pair[1])),
-                );
+                let settings: String =
+                    options.chunks(2).map(|pair| format!("\t{} {}\n", &pair[0][2..], pair[1])).collect();
                 machine.write(JOBS, format!("{}\nlocal: {id}\n{settings}", machine.read(JOBS)));
             }
             _ => return None,
@@ -74,7 +73,7 @@ fn a_node_that_a_strict_rule_excludes_gets_no_job() {
     let rule = json!({"name": "pair", "resources": ["vm:100"], "nodes": ["pve1", "pve3"], "strict": true});
     replicate(&fake, json!({"rules": [rule]}), false);
     let jobs = replication::jobs(fake.machine().read(JOBS).as_bytes());
-    assert_eq!(Vec::from_iter(jobs.iter().map(|job| job.target.as_str())), ["pve3"]);
+    assert_eq!(jobs.iter().map(|job| job.target.as_str()).collect::<Vec<_>>(), ["pve3"]);
 }
 
 #[test]

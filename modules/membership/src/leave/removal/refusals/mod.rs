@@ -209,7 +209,7 @@ fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
     let (name, blocking_guests) = (&request.name, blocking_guests.join(", "));
     // The guests that are already listed may exist only in the /etc/pve of a node that was separated by hand.
     let all_guests: BTreeSet<&u32> = guests.iter().chain(&request.guests).collect();
-    let all_guests = Vec::from_iter(all_guests.into_iter().map(u32::to_string)).join(",");
+    let all_guests = all_guests.into_iter().map(u32::to_string).collect::<Vec<_>>().join(",");
     let migrate = if request.retires { "set pve_leave_migrate=true to migrate" } else { "migrate" };
     let text = if may_be_running(facts, request) {
         format!(

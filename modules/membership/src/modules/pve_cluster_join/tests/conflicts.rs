@@ -56,7 +56,7 @@ fn assert_joins(cluster_files: Files<'_>, own_files: Files<'_>) -> (Fake, String
 
 fn warnings(result: &Map<String, Value>) -> String {
     let entries = result.get("warnings").and_then(Value::as_array).into_iter().flatten();
-    Vec::from_iter(entries.filter_map(Value::as_str)).join("\n")
+    entries.filter_map(Value::as_str).collect::<Vec<_>>().join("\n")
 }
 
 fn read(fake: &Fake, file: &str) -> String {
@@ -480,13 +480,13 @@ mod accounting {
                 1..60,
             )
         ) {
-            let files = Vec::from_iter(files.iter().map(|((directory, name, suffix), (text, is_in_cluster))| {
+            let files: Vec<_> = files.iter().map(|((directory, name, suffix), (text, is_in_cluster))| {
                 (format!("{}{}{suffix}", DIRECTORIES[*directory], NAMES[*name]), text.as_str(), *is_in_cluster)
-            }));
+            }).collect();
             let mut own_files = vec![("storage.cfg", PBS), JOB_TO_PBS];
             own_files.extend(files.iter().map(|(file, text, _)| (file.as_str(), *text)));
             let shared = files.iter().filter(|(file, _, is_in_cluster)| *is_in_cluster && file != "firewall/200.fw");
-            let (fake, args) = prepare_join(&Vec::from_iter(shared.map(|(file, text, _)| (file.as_str(), *text))), &own_files);
+            let (fake, args) = prepare_join(&shared.map(|(file, text, _)| (file.as_str(), *text)).collect::<Vec<_>>(), &own_files);
             let preview = fields(run_module(run, &fake.node(), &with_check_mode(invocation(&MODULE, args.clone()), true)));
             let result = call(&fake, args);
             prop_assert_eq!(result.get("cluster"), Some(&json!("oracle")), "{}", result["msg"]);

@@ -463,7 +463,8 @@ fn a_recorded_key_is_revoked_whatever_its_comment_unless_a_remaining_member_uses
     for (owners, is_revoked) in [(&["pve3"][..], true), (&["pve3", "pve2"][..], false)] {
         let fake = member();
         fake.write(KEYS, "ssh-rsa AAAAgone root@template\n");
-        let lines = Vec::from_iter(owners.iter().map(|name| format!("{} {name}\n", fingerprint("AAAAgone"))));
+        let lines: Vec<_> =
+            owners.iter().map(|name| format!("{} {name}\n", fingerprint("AAAAgone"))).collect();
         fake.write("/etc/pve/priv/sddc-pve/member-keys", lines.concat());
         let result = call(&fake, args());
         assert_eq!(fake.machine().read(KEYS).is_empty(), is_revoked, "{result:?}");
