@@ -136,7 +136,8 @@ fn documented_ignorable_refusals_match_the_code() {
 #[test]
 fn every_diagnosis_of_recover_is_staged_by_a_scenario() {
     let read_scenario = |name: &str| {
-        std::fs::read_to_string(checkout().join(format!("lab/proof/src/acceptance/{name}.rs"))).expect(name)
+        std::fs::read_to_string(checkout().join(format!("lab/proof/src/acceptance/recovery/{name}.rs")))
+            .expect(name)
     };
     let scenarios = ["advice", "recover", "separate_clusters", "stuck_states"].map(read_scenario).concat();
     for id in ids(membership::recovery::DIAGNOSES) {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use super::arm_controller;
+use crate::acceptance::delivery::arm_controller;
 use crate::lab::{LINKS, Node};
 use xtask::command::Cmd;
 use xtask::project::Project;

@@ -6,9 +6,9 @@ use std::fs;
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use super::super::context::ensure_eq;
-use super::super::play::Play;
 use super::{StageContext, ensure_contains};
+use crate::acceptance::context::ensure_eq;
+use crate::acceptance::play::Play;
 use crate::lab::Lab;
 
 pub(super) fn inventory(context: &StageContext<'_>) -> Result<()> {

@@ -5,10 +5,13 @@ use std::fs;
 use anyhow::Result;
 use serde_json::json;
 
-use super::super::context::ensure_eq;
-use super::super::play::Play;
-use super::super::{disaster_recovery, ha, qdevice, update};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
+use crate::acceptance::backup::disaster_recovery;
+use crate::acceptance::context::ensure_eq;
+use crate::acceptance::ha;
+use crate::acceptance::maintenance::update;
+use crate::acceptance::play::Play;
+use crate::acceptance::quorum::qdevice;
 use crate::lab::LINKS;
 
 /// The name of the cluster. Only `deploy` is given it, so the other playbooks must take it from the nodes.

@@ -4,9 +4,10 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 
-use super::super::context::ensure_eq;
-use super::super::{admin_playbooks, disaster_recovery};
 use super::{QUICK_ARGS, StageContext, ensure_contains};
+use crate::acceptance::backup::disaster_recovery;
+use crate::acceptance::context::ensure_eq;
+use crate::acceptance::credentials::admin_playbooks;
 use crate::lab::{CLUSTER, LINKS};
 use xtask::command::Cmd;
 
