@@ -117,6 +117,9 @@ Cluster health:
   ha-manager: true
   backups-recent: true
   replication-fresh: true
+  no-maintenance: true
+  guests-available: true
+  replication-enabled: true
 Diagnoses:
   no-quorum: false
   forced-quorum: false

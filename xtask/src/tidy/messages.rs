@@ -75,6 +75,10 @@ fn public_names(source: &Source) -> Vec<String> {
             let name = format!("sddc.pve.{}", file.trim_end_matches(".yml"));
             before_filters.chain([name.as_str()]).map(str::to_owned).collect()
         }
+        ["playbooks", "vars", _] => {
+            let collected = source.text.split("collect(hostvars, '").skip(1);
+            collected.filter_map(|rest| Some(rest.split_once('\'')?.0.to_owned())).collect()
+        }
         _ => Vec::new(),
     }
 }
