@@ -17,7 +17,7 @@
   vars:
     __pve_change:
       has_quorum_device: "{{ pve_qdevice_state == 'present' }}"
-  when: __pve_qdevice_states.values() is any if pve_qdevice_state == 'absent' else ansible_check_mode
+  when: (__pve_qdevice_states.values() is any) if pve_qdevice_state == 'absent' else ansible_check_mode
 
 - name: Set up the quorum device
   ansible.builtin.include_tasks: present.yml

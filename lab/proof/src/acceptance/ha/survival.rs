@@ -52,7 +52,8 @@ const CREATE_REAL_GUESTS: &str = r#"
     set -e
     grep -qsx 'zfspool: tank' /etc/pve/storage.cfg || pvesm add zfspool tank --pool tank --content rootdir,images
     for id in 100 101 102; do
-        pct create $id "$(ls /var/lib/vz/template/cache/* | head -n 1)" --rootfs tank:1 --memory 64 --onboot 1 --start 1
+        pct create $id "$(ls /var/lib/vz/template/cache/* | head -n 1)" --ostype unmanaged --unprivileged 0 \
+            --rootfs tank:1 --memory 64 --onboot 1 --start 1
     done"#;
 /// Fails unless each job of this node has succeeded. A failed job would otherwise wait for minutes before its next run.
 const HURRY_REPLICATION: &str = r#"
