@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use formats::root_keys;
 use host::{FileKind, Node};
-use membership::member_keys;
+use repair::trust::member_keys;
 use tools::root_access::{self, Entry};
 
 /// Returns root's public keys on this node, in base64. One of them may be the controller's key.

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use formation::join::check::node_problems;
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress};
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
-use membership::join::check::node_problems;
 use observe::membership_state::MembershipState;
 use serde::Serialize;
 

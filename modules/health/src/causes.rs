@@ -11,7 +11,7 @@ use formats::check::{self, Check};
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status};
 use host::pmxcfs_group;
-use membership::recovery::Diagnosis;
+use repair::recovery::Diagnosis;
 use result_docs::Documented;
 use serde::Serialize;
 

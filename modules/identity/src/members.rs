@@ -155,7 +155,7 @@ pub fn renewed_certificate(name: &str) -> String {
 
 /// Renews this node's certificate if it no longer matches the node's name or address, and waits until the API serves it.
 pub fn renew_certificate(node: &Node, cluster_name: &str, deadline: Deadline) -> anyhow::Result<bool> {
-    use membership::trust;
+    use repair::trust;
 
     let request = trust::Request { cluster_name: cluster_name.to_owned(), ..trust::Request::default() };
     let has_work = trust::plan(&trust::inspect(node, &request, deadline)?)?.has_work();

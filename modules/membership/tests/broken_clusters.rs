@@ -12,11 +12,10 @@ use fake::{Fake, golden};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF, SHARED_CONF};
 use formats::facts::{Address, ClusterState, Quorum};
 use formats::inventory::DesiredNode;
-use membership::modules::{
-    pve_cluster_links, pve_cluster_member, pve_cluster_plan_info, pve_cluster_recover, pve_qdevice,
-};
-use membership::recovery;
+use membership::modules::{pve_cluster_member, pve_cluster_plan_info};
 use observe::gather::gather;
+use repair::modules::{pve_cluster_links, pve_cluster_recover, pve_qdevice};
+use repair::recovery;
 use serde_json::{Map, Value, json};
 
 const NAMES: [&str; 3] = ["pve1", "pve2", "pve3"];
@@ -316,9 +315,9 @@ fn configuration_is_not_changed_while_another_members_pmxcfs_has_stopped() {
         (cmd.program == "corosync-cpgtool")
             .then(|| Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
     });
-    let refusals = membership::conf_guard::query(&first.node(), &[]).unwrap();
+    let refusals = formation::conf_change::conf_guard::query(&first.node(), &[]).unwrap();
     assert!(refusals.len() == 1 && refusals[0].finding.starts_with("pve3 would miss"), "{refusals:?}");
-    assert!(membership::conf_guard::query(&first.node(), &["pve3".into()]).unwrap().is_empty());
+    assert!(formation::conf_change::conf_guard::query(&first.node(), &["pve3".into()]).unwrap().is_empty());
 }
 
 #[test]
@@ -418,9 +417,9 @@ fn temporary_link_does_not_keep_the_file_from_being_copied() {
 #[test]
 fn no_node_is_admitted_to_an_invalid_node_list() {
     let first = member("pve1", &three_nodes().replace("10.88.0.13", "10.88.0.12"), &NAMES);
-    let refusals = membership::conf_guard::query(&first.node(), &[]).unwrap();
+    let refusals = formation::conf_change::conf_guard::query(&first.node(), &[]).unwrap();
     assert_eq!(refusals.iter().map(|refusal| &refusal.id).collect::<Vec<_>>(), ["invalid-configuration"]);
-    assert!(membership::conf_guard::query(&first.node(), &["pve3".into()]).unwrap().is_empty());
+    assert!(formation::conf_change::conf_guard::query(&first.node(), &["pve3".into()]).unwrap().is_empty());
 }
 
 /// Returns the diagnosis for three members with these further networks, of which pve2 and pve3 cannot reach each other.
@@ -544,7 +543,7 @@ fn no_module_changes_corosync_conf_unless_every_voter_can_load_it() {
         let fake = member("pve1", &conf.render(), &["pve2", "pve3", "pve4"]);
         break_cluster(&fake);
         let joiner = Fake::standalone("pve5", "10.88.0.15");
-        let key = membership::credential::seal::request(&joiner.node(), "pve5").unwrap().public_key;
+        let key = formation::credential::seal::request(&joiner.node(), "pve5").unwrap().public_key;
         let admit = json!({"nodes": [{"name": "pve5", "links": [{"number": 0, "address": "10.88.0.15"}], "public_key": key}]});
         let remove = json!({"state": "absent", "nodes": [{"name": "pve4"}]});
         let host = |id: u8| json!({"host": format!("pve{id}"), "links": [{"number": 1, "address": format!("10.89.0.1{id}")}]});

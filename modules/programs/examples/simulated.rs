@@ -11,6 +11,8 @@ use std::time::Duration;
 use ansible_module::{AnyModule, Invocation, Module, ModuleResult, Outcome, Returns};
 use anyhow::{Context, Result};
 use fake::{Fake, golden};
+use formation::modules::pve_cluster_join::spec::JoinRequest;
+use formation::modules::{pve_cluster_create, pve_cluster_join, pve_preflight};
 use formats::base64;
 use formats::check::Check;
 use formats::corosync_conf::{ConfNode, CorosyncConf};
@@ -19,9 +21,8 @@ use formats::finding::Finding;
 use health::forecast::{self, Forecast};
 use health::modules::pve_cluster_validate;
 use health::validate::View;
-use membership::modules::pve_cluster_join::spec::JoinRequest;
+use membership::modules::pve_cluster_member;
 use membership::modules::pve_cluster_member::spec::{Admission, NodeArgs};
-use membership::modules::{pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_preflight};
 use observe::gather::gather;
 use preparation::link_probe::{Endpoint, Listener, Path, ProbeCount, RoundTrip, Row};
 use preparation::modules::{pve_link_probe, pve_link_probe_info};
@@ -187,7 +188,7 @@ fn passed_checks() -> Vec<Finding> {
     let passed = |check: &Check<_>| {
         Finding::from_check(check.id, check.severity, Finding::passed("as it should be on a node"))
     };
-    membership::preflight::checks().iter().map(passed).collect()
+    formation::preflight::checks().iter().map(passed).collect()
 }
 
 impl Host {

@@ -10,11 +10,12 @@ use anyhow::{Context, Result, bail, ensure};
 use fake::fixtures::with_check_mode;
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
+use formation::modules::pve_preflight;
 use formats::excerpts::ComparedFacts;
 use ha::modules::pve_ha;
 use host::Node;
 use machines::modules::pve_network;
-use membership::modules::{pve_cluster_plan_info, pve_preflight};
+use membership::modules::pve_cluster_plan_info;
 use observe::gather::gather;
 use serde_json::{Value, json};
 

@@ -1,12 +1,14 @@
 //! Collects the check tables from all areas for the documentation: by module for `ansible-doc`, and by playbook for
 //! `docs/checks.md`. The binaries do not use it.
 
+use formation::conf_change::conf_guard;
+use formation::preflight;
 use formats::check::{Check, describe};
 use health::{causes, validate};
 use membership::leave::removal;
 use membership::modules::pve_cluster_reset;
-use membership::{conf_guard, preflight, qdevice, recovery};
 use preparation::link_probe::compare;
+use repair::{qdevice, recovery};
 use servicing::{maintenance, upgrade};
 
 /// A table of `docs/checks.md`.

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use anyhow::Context;
 use datacenter::address;
+use formation::answer;
+use formation::answer::pvecm::{self, Response};
+use formation::credential::{password, protocol};
 use ha::disarm;
 use health::modules::pve_audit_info;
 use health::monitor;
 use host::{Cmd, Node};
 use machines::{debian, network};
-use membership::answer;
-use membership::answer::pvecm::{self, Response};
-use membership::credential::{password, protocol};
 use preparation::link_probe;
 use preparation::prepare::firewall::trial;
 use servicing::outage::{member, shutdown, start};

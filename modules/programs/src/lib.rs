@@ -10,7 +10,9 @@ use ansible_module::AnyModule;
 /// Returns the modules of the `pve` binary, in the order in which `--help` lists them.
 pub fn modules() -> Vec<&'static dyn AnyModule<host::Node>> {
     [
+        formation::modules::ON_NODES,
         membership::modules::ON_NODES,
+        repair::modules::ON_NODES,
         preparation::modules::ON_NODES,
         health::modules::ON_NODES,
         ceph::modules::ON_NODES,

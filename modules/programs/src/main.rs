@@ -4,8 +4,8 @@
 use std::io;
 use std::process::ExitCode;
 
+use formation::modules::pve_cluster_join::{self, token_file};
 use host::{Node, pmxcfs_group};
-use membership::modules::pve_cluster_join::{self, token_file};
 use programs::commands::{self, Streams};
 
 fn main() -> ExitCode {

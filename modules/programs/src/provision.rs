@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use host::Node;
-use machines::provision::unit;
+use provisioning::provision::unit;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().take(2).collect();
@@ -16,6 +16,6 @@ fn main() -> ExitCode {
                 ExitCode::FAILURE
             }
         },
-        _ => ansible_module::main(machines::modules::ON_INSTALLERS, &Node::real()),
+        _ => ansible_module::main(provisioning::modules::ON_INSTALLERS, &Node::real()),
     }
 }

@@ -12,8 +12,8 @@ use regex::Regex;
 
 /// The title of each table without check functions, and the paths under `modules/` of the code that reports its IDs.
 const REPORTERS: [(&str, &[&str]); 8] = [
-    ("Changing the corosync configuration", &["membership/src/conf_guard.rs"]),
-    ("Diagnoses", &["membership/src/recovery"]),
+    ("Changing the corosync configuration", &["formation/src/conf_change/conf_guard.rs"]),
+    ("Diagnoses", &["repair/src/recovery"]),
     (
         "Removing a node",
         &[
@@ -23,7 +23,7 @@ const REPORTERS: [(&str, &[&str]); 8] = [
         ],
     ),
     ("Resetting a node", &["membership/src/modules/pve_cluster_reset"]),
-    ("Quorum device", &["membership/src/qdevice"]),
+    ("Quorum device", &["repair/src/qdevice"]),
     ("Taking a node out of service", &["servicing/src/maintenance", "servicing/src/modules/pve_maintenance"]),
     ("Before the reboot", &["servicing/src/upgrade"]),
     ("Removing OSDs or Ceph", &["ceph/src"]),
@@ -47,7 +47,7 @@ const FROM_VARIABLES: [(&str, &[&str]); 6] = [
     ("base/formats/src/finding.rs", &[]),
     ("ceph/src/leave.rs", &["ceph-hosts", "ceph-space"]),
     ("membership/src/leave/removal/refusals/mod.rs", &[]),
-    ("membership/src/qdevice/refusals.rs", &[]),
+    ("repair/src/qdevice/refusals.rs", &[]),
     // The introduction of the table "Upgrade checks" covers these IDs.
     ("servicing/src/upgrade/checklist.rs", &[]),
 ];
@@ -140,7 +140,7 @@ fn every_diagnosis_of_recover_is_staged_by_a_scenario() {
             .expect(name)
     };
     let scenarios = ["advice", "recover", "separate_clusters", "stuck_states"].map(read_scenario).concat();
-    for id in ids(membership::recovery::DIAGNOSES) {
+    for id in ids(repair::recovery::DIAGNOSES) {
         assert!(scenarios.contains(&format!("[{id}]")), "no scenario follows the advice for {id}");
     }
 }

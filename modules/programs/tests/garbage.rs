@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use fake::{Fake, golden};
+use formation::credential::{issue, password, registry, ticket};
+use formation::preflight::{Purpose, Requirements, run};
 use formats::inventory::DesiredNode;
 use health::validate::{self, Expected};
 use host::Output;
-use membership::credential::{issue, password, registry, ticket};
-use membership::preflight::{Purpose, Requirements, run};
 use observe::gather::gather;
 use operation::{Journal, audit};
 use proptest::prelude::*;

@@ -7,10 +7,10 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
+use formation::credential::{self, seal};
 use formats::corosync_conf::CorosyncConf;
 use formats::{base64, certificate, pasted_text, pmxcfs};
 use host::https;
-use membership::credential::{self, seal};
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 use tools::{cfgtool, cmapctl, names, network, packages, quorumtool, services, ssh_keys, sshd, time_sync};

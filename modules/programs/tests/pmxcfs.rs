@@ -6,8 +6,9 @@ use fake::fixtures::{assert_unchanged, conf_with_second_node, state};
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use host::{Deadline, Node, Output, Progress};
+use operation::hold::Hold;
 use serde_json::{Map, Value, json};
-use servicing::outage::{Hold, member, shutdown};
+use servicing::outage::{member, shutdown};
 use servicing::{maintenance, modules::pve_start};
 
 const NOT_MOUNTED: &str = "/etc/pve is not mounted";
@@ -124,8 +125,8 @@ fn no_reader_treats_an_unmounted_pmxcfs_as_empty() {
         ("firewall", |node| error_text(tools::pve_firewall::edit(node, str::to_owned))),
         ("maintenance", |node| error_text(maintenance::in_maintenance(node))),
         ("maintenance record", |node| error_text(maintenance::Record::load(node, "pve1"))),
-        ("keys", |node| error_text(membership::credential::authorized_keys::token_ids(node))),
-        ("settings", |node| error_text(membership::local_config::settings(node))),
+        ("keys", |node| error_text(formation::credential::authorized_keys::token_ids(node))),
+        ("settings", |node| error_text(formation::guests::local_config::settings(node))),
         ("datacenter", |node| error_text(datacenter::Config::read(node))),
         ("users", |node| error_text(datacenter::access::Config::read(node))),
     ];
@@ -173,7 +174,7 @@ fn node_with_unknown_guests_cannot_join() {
     let fake = Fake::standalone("pve2", "10.88.0.12");
     fake.write("/etc/pve/.vmlist", "");
     let facts = observe::gather::gather(&fake.node(), TIMEOUT);
-    assert!(membership::join::check::node_problems(&facts, &[], false).concat().contains("/etc/pve/.vmlist"));
+    assert!(formation::join::check::node_problems(&facts, &[], false).concat().contains("/etc/pve/.vmlist"));
 }
 
 #[test]

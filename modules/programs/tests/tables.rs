@@ -7,7 +7,7 @@ use module_support::limits;
 use serde_json::{Map, Value};
 
 fn all_modules() -> Vec<(&'static Spec, Vec<Field>)> {
-    let product_modules = [&programs::modules(), machines::modules::ON_INSTALLERS].concat();
+    let product_modules = [&programs::modules(), provisioning::modules::ON_INSTALLERS].concat();
     let lab_modules = lab_modules::MODULES.iter().map(|module| (module.spec(), module.returns()));
     product_modules.iter().map(|module| (module.spec(), module.returns())).chain(lab_modules).collect()
 }
@@ -60,8 +60,10 @@ fn list_options_enforce_the_documented_limits() {
     for maximum in [MAX_INPUT_BYTES >> 20, MAX_INPUT_VALUES as u64] {
         assert!(page.contains(&format!("| {maximum} | |")), "{maximum}");
     }
-    for spec in
-        [&programs::modules(), machines::modules::ON_INSTALLERS].concat().iter().map(|module| module.spec())
+    for spec in [&programs::modules(), provisioning::modules::ON_INSTALLERS]
+        .concat()
+        .iter()
+        .map(|module| module.spec())
     {
         for option in spec.options.iter().filter(|option| option.kind == Kind::List) {
             let is_about_hosts =

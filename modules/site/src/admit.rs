@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Returns;
+use formation::conf_change::conf_guard;
+use formation::credential::Kind;
+use formation::modules::pve_cluster_join::spec::{Args as JoinArgs, Method as JoinMethod};
+use formation::modules::{pve_cluster_join, pve_join_credential};
 use host::Node;
-use membership::conf_guard;
-use membership::credential::Kind;
-use membership::modules::pve_cluster_join::spec::{Args as JoinArgs, Method as JoinMethod};
+use membership::modules::pve_cluster_member;
 use membership::modules::pve_cluster_member::spec::NodeArgs;
-use membership::modules::{pve_cluster_join, pve_cluster_member, pve_join_credential};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -258,7 +259,7 @@ pub(crate) fn member_args(
         state,
         nodes,
         // The preflight has evaluated the links of all nodes. A refusal now could leave a node that rejoins outside.
-        ignore: vec![membership::link_networks::CHECK_ID.to_owned()],
+        ignore: vec![formation::preflight::link_networks::CHECK_ID.to_owned()],
         audit: variables.pve_audit,
         timeout: variables.pve_join_timeout,
         ..step.defaults()?

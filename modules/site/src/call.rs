@@ -4,21 +4,20 @@
 use std::time::Duration;
 
 use ansible_module::{Failure, ModuleResult, Options, Returns};
+use formation::modules::pve_preflight::{self, spec as preflight};
+use formation::modules::{pve_cluster_create, pve_cluster_join, pve_join_credential, pve_node_lock};
 use formats::facts::NodeFacts;
 use ha::modules::pve_ha_disarm;
 use health::forecast::{self, Forecast};
 use health::modules::pve_cluster_validate;
 use health::validate::View;
 use host::Node;
-use membership::modules::pve_preflight::spec as preflight;
-use membership::modules::{
-    pve_cluster_create, pve_cluster_join, pve_cluster_member, pve_cluster_recover, pve_cluster_trust,
-    pve_join_credential, pve_node_lock, pve_preflight,
-};
+use membership::modules::pve_cluster_member;
 use module_support::requirements::with_proxmox;
 use module_support::steps::Steps;
 use observe::gather::{Revision, gather};
 use preparation::modules::{pve_link_findings_info, pve_link_probe, pve_link_probe_info, pve_node_prepare};
+use repair::modules::{pve_cluster_recover, pve_cluster_trust};
 
 /// Timeout for each command that runs while facts are gathered.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,10 +2,10 @@
 //! checks are allowed to fail until the nodes are prepared.
 
 use ansible_module::Options;
+use formation::modules::pve_preflight;
 use formats::facts::NodeFacts;
 use formats::finding::{Finding, Severity, Status, warning_lines};
 use host::Node;
-use membership::modules::pve_preflight;
 
 use super::fields::{Failure, forward_failure};
 use super::password::{self, PasswordTest};

@@ -1,10 +1,11 @@
 //! The steps after a batch of joins. A node whose join failed is brought into a known state, and the member cleans up.
 //! The failure is recorded in the plan, and the other nodes continue.
 
-use membership::credential::Kind;
-use membership::modules::pve_cluster_join::spec::CorosyncState;
+use formation::credential::Kind;
+use formation::modules::pve_cluster_join::spec::CorosyncState;
+use formation::modules::pve_join_credential;
+use membership::modules::pve_cluster_member;
 use membership::modules::pve_cluster_member::spec::NodeArgs;
-use membership::modules::{pve_cluster_member, pve_join_credential};
 use serde::{Deserialize, Serialize};
 
 use super::admit::{self, Admission};

@@ -2,15 +2,15 @@
 //! other playbooks. Changes nothing.
 
 use ansible_module::Returns;
+use formation::modules::pve_inventory_info;
+use formation::preflight::link_networks::parse_networks;
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::ClusterState;
 use formats::inventory::{DesiredNode, hosts};
 use formats::network::Network;
 use host::Node;
-use membership::links::{ActiveLinks, Change, desired_links};
-use membership::modules::pve_inventory_info;
-use membership::plan::links::parse_networks;
-use membership::qdevice;
+use repair::links::{ActiveLinks, Change, desired_links};
+use repair::qdevice;
 
 use super::fields::Failure;
 use super::plan::Variables;

@@ -1,11 +1,11 @@
 //! Gathers the input for the plan: the facts of a node and the variables of its host.
 
+use formation::guests::local_config::{self, References, Settings};
+use formation::guests::{ClusterResources, GuestImport, Scope, staging};
 use formats::excerpts::PublicFacts;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::Finding;
 use host::Node;
-use membership::guests::{ClusterResources, GuestImport, Scope, staging};
-use membership::local_config::{self, References, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -1,8 +1,8 @@
 //! Locks the nodes for one run. A second controller that forms the same cluster at the same time would also find no
 //! cluster, and would create its own. Only the controller that has locked all nodes continues.
 
+use formation::modules::pve_node_lock::spec::{Args, State};
 use host::Node;
-use membership::modules::pve_node_lock::spec::{Args, State};
 
 use super::fields::Failure;
 use super::password::{self, PasswordTest};

@@ -1,8 +1,9 @@
 //! The steps that recover an interrupted operation, update a member that was offline while the cluster changed, and
 //! disarm and rearm HA around a change.
 
+use formation::modules::{pve_cluster_create, pve_cluster_join};
 use ha::modules::pve_ha_disarm;
-use membership::modules::{pve_cluster_create, pve_cluster_join, pve_cluster_recover};
+use repair::modules::pve_cluster_recover;
 
 use super::fields::{Failure, forward};
 use super::plan::{HostPlan, UnfinishedOperation};

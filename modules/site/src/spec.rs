@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
+use formation::modules::pve_inventory_info::spec::HostEntry;
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::inventory::NodeWithFacts;
 use ha::forecast::Protection;
 use health::validate::View;
 use host::SecretString;
-use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
 use module_support::shared_spec::REQUIRES_ROOT;
 use serde::Deserialize;

@@ -2,7 +2,7 @@
 //! that all members have the same view of the cluster.
 
 use health::modules::pve_cluster_validate;
-use membership::modules::pve_cluster_trust;
+use repair::modules::pve_cluster_trust;
 use serde::{Deserialize, Serialize};
 
 use super::fields::{Failure, forward, share};

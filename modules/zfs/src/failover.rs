@@ -14,10 +14,9 @@ use formats::guest_config::GuestConfig;
 use formats::replication::{JOBS, Job};
 use ha::eligibility::{HostedGuest, NodeCapabilities};
 use host::{Deadline, Node, Progress};
-use membership::conf_guard;
-use membership::leave::presence::KnownAddresses;
 use observe::gather::other_member;
 use observe::membership_state::MembershipState;
+use observe::presence::KnownAddresses;
 use servicing::maintenance::StoppedGuest;
 use servicing::outage::replicas::{self, Comparison, Verdict};
 use tools::guests::{self, Kind};
@@ -190,7 +189,7 @@ pub(crate) fn ensure_majority(
 ) -> anyhow::Result<()> {
     let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
     ensure!(
-        membership.is_quorate && !conf_guard::is_quorum_forced(conf, &quorum, &[]),
+        membership.is_quorate && !observe::membership_state::is_quorum_forced(conf, &quorum, &[]),
         "the members that are online have no majority: run sddc.pve.recover, which shows the next step"
     );
     Ok(())

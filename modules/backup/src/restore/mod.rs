@@ -19,10 +19,11 @@ use formats::pmxcfs;
 use host::paths::{HA_DISARMED, OUTAGE, QDEVICE_PAUSED};
 use host::{Cmd, FileMode, Node, Progress};
 use operation::audit::Entry;
+use operation::hold::Hold;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use servicing::outage::{Hold, restored};
+use servicing::outage::restored;
 use tools::{sdn, services, sshd};
 
 use crate::archive::{self, Archive};
@@ -164,7 +165,7 @@ impl Operation for Request {
             if !has_begun(node, &self.archive_digest)? {
                 run.step("keep root's keys and this node's database", |_| {
                     sshd::keep_own_keys(node)?;
-                    Ok(((), membership::join::backup::dump_database(node)?))
+                    Ok(((), formation::join::backup::dump_database(node)?))
                 })?;
             }
             let hold =

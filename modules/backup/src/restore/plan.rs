@@ -7,8 +7,8 @@ use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::NodeFacts;
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
-use membership::recovery::lost_members;
 use observe::membership_state::MembershipState;
+use repair::recovery::lost_members;
 use tools::packages;
 
 use crate::archive::Archive;

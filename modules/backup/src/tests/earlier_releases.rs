@@ -1,8 +1,7 @@
 //! Restores the archives that earlier releases wrote on lab nodes, which no longer exist. Never change these archives.
 
 use formats::facts::Address;
-use host::paths::HELD_HA;
-use servicing::outage::restored::HELD_JOBS;
+use host::paths::{HELD_HA, HELD_JOBS};
 
 use super::restoring::restore;
 use super::*;

@@ -173,7 +173,7 @@ fn failback_is_disabled_until_the_preferred_node_is_started() {
     );
     // An earlier attempt was interrupted while it wrote the record.
     fake.write("/etc/pve/priv/sddc-pve/held-failback/.pve1.sddc.x7Gk2a", "vm:102\n");
-    servicing::outage::Hold::default().activate(&fake.node()).unwrap();
+    operation::hold::Hold::default().activate(&fake.node()).unwrap();
     let start = invocation(&servicing::modules::pve_start::MODULE, json!({"cluster_name": "oracle"}));
     for (status, is_postponed) in [("", true), ("tank zfspool active 9 9 9 1%\n", false)] {
         fake.answer("pvesm status", 0, status);
@@ -206,7 +206,10 @@ fn old_key_is_recorded_and_is_not_revoked_while_ansible_logs_in_with_it() {
     assert_msg_contains(&revoke(), "log in with a different key");
     assert_eq!(fake.machine().read("/etc/pve/priv/authorized_keys"), line);
     revoke();
-    assert_eq!(fake.machine().read(membership::revoked_keys::RECORD_PATH), format!("{fingerprint} pve2\n"));
+    assert_eq!(
+        fake.machine().read(repair::trust::revoked_keys::RECORD_PATH),
+        format!("{fingerprint} pve2\n")
+    );
 }
 
 #[test]

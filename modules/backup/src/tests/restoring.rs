@@ -3,7 +3,7 @@
 use fake::fixtures::{CONTROLLER_KEY, assert_unchanged, killed_at, records, state, with_check_mode};
 use fake::harness::read_tree;
 use host::paths::HELD_HA;
-use servicing::outage::Hold;
+use operation::hold::Hold;
 
 use super::*;
 use crate::modules::pve_restore::{MODULE, run};

@@ -17,7 +17,6 @@ mod real;
 mod real_files;
 mod terminal;
 pub mod threads;
-pub mod web;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -25,6 +25,12 @@ pub const TOKENS: &str = "/etc/pve/priv/sddc-pve/tokens";
 pub const OUTAGE: &str = "/etc/pve/priv/sddc-pve/outage.json";
 /// Holds the HA configuration files of a restored cluster until its guests are allowed to start.
 pub const HELD_HA: &str = "/etc/pve/priv/sddc-pve/held-ha";
+/// Directory for the held `jobs.cfg` and `vzdump.cron`. Every restore creates it, and it exists until the cluster is
+/// released. It is separate from [`HELD_HA`], which release 1.1.0 deletes as a whole.
+pub const HELD_JOBS: &str = "/etc/pve/priv/sddc-pve/held-jobs";
+/// Directory with one file per node. Each file lists, one per line, the resources whose failback to that node is
+/// suspended.
+pub const HELD_FAILBACK: &str = "/etc/pve/priv/sddc-pve/held-failback";
 /// Records the members that are moving to a new management address.
 pub const ADDRESS_CHANGES: &str = "/etc/pve/priv/sddc-pve/address-changes.json";
 /// Records the members that are being renamed.

@@ -9,6 +9,7 @@ pub mod etc_pve;
 pub mod gather;
 pub mod membership_state;
 pub mod node_certificate;
+pub mod presence;
 pub mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};

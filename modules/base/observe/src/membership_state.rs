@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf};
-use formats::facts::ClusterConfig;
+use formats::facts::{ClusterConfig, Quorum};
 use formats::pmxcfs::certificate_path;
 use formats::votequorum::{self, Options};
 use host::Node;
@@ -148,4 +148,16 @@ impl MembershipState {
         let (expected, online) = self.votes();
         2 * i64::from(online) - i64::from(expected) - 1
     }
+}
+
+/// Returns whether a partition has quorum only because its expected votes were lowered, so that the missing nodes may
+/// have a quorum of their own. The nodes in `stopped` are known not to be part of another partition.
+pub fn is_quorum_forced(conf: &CorosyncConf, running: &Quorum, stopped: &[String]) -> bool {
+    let mut nodes = conf.nodes();
+    // corosync has not loaded an entry with a duplicate node ID, so it does not expect that vote.
+    nodes.dedup_by_key(|node| node.nodeid);
+    let is_stopped =
+        |node: &&ConfNode| stopped.contains(&node.name) && !running.members.contains(&node.nodeid);
+    let total_votes = running.total_votes + votequorum::votes(nodes.iter().filter(is_stopped));
+    conf.quorum_options().is_forced(&nodes, &Quorum { total_votes, ..running.clone() })
 }

@@ -188,3 +188,19 @@ pub fn ca_problem(node: &Node, days: u32, timeout: Duration) -> anyhow::Result<O
 fn openssl(node: &Node, args: &[&str], input: &str, timeout: Duration) -> Result<Output, RunError> {
     node.run(&Cmd::new("openssl", args.iter().copied(), timeout).stdin(SecretString::from(input)))
 }
+
+/// The remedy for an unusable cluster CA. Replacing the CA affects every node, so it is never done automatically.
+pub const CA_REMEDY: &str = "a new CA invalidates every node's certificate, so it is not created automatically: restore the CA from a backup \
+     of /etc/pve, or remove its certificate and key and run \"pvecm updatecerts --force\" on every node";
+
+/// Fails unless the cluster CA can issue a certificate for a joining node. If one of its files is missing, Proxmox VE
+/// on that node would create a new CA and so invalidate every member's certificate (PVE/Cluster/Setup.pm,
+/// `gen_pveca_cert`).
+pub fn ensure_ca_usable(node: &Node) -> anyhow::Result<()> {
+    // This fails if /etc/pve is not mounted, which must not be mistaken for a missing CA.
+    node.pmxcfs().exists(CA_CERTIFICATE)?;
+    match ca_problem(node, 0, Duration::from_secs(10))? {
+        Some(problem) => anyhow::bail!("{problem}: {CA_REMEDY}"),
+        None => Ok(()),
+    }
+}

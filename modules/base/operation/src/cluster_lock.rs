@@ -18,6 +18,8 @@ pub const MARKS: [&str; 2] = [MARK, "cluster_lock_of_pve"];
 
 /// The lock under which Proxmox VE's tools change corosync.conf (PVE/API2/ClusterConfig.pm, `config_change_lock`).
 pub const COROSYNC_CONF_LOCK: &str = "file-corosync_conf";
+/// Name of the cluster lock that must be held to change the node list.
+pub const NODELIST_LOCK: &str = "sddc-pve-nodelist";
 
 /// The state reported while waiting for a lock.
 const HELD_MESSAGE: &str = "another operation holds the cluster lock. If that operation crashed, run again after the lock expires, which \

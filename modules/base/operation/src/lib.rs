@@ -9,8 +9,10 @@
 pub mod audit;
 pub mod cluster_lock;
 mod deferred;
+pub mod hold;
 pub mod journal;
 mod kind;
+pub mod maintenance_record;
 mod run;
 pub mod safety_copy;
 pub mod snapshot;

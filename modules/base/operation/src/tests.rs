@@ -1,4 +1,4 @@
-//! Tests of operation journals and locks. Complete operations are tested in the `membership` crate.
+//! Tests of operation journals and locks. Complete operations are tested in the `formation` crate.
 
 use fake::Fake;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use membership::recovery::failed_links::FailedLinks;
+use repair::recovery::failed_links::FailedLinks;
 
 use super::{NodeObservation, Problem};
 

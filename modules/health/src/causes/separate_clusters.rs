@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use formats::finding::Severity;
-use membership::recovery::{Diagnosis, separate_clusters};
+use repair::recovery::{Diagnosis, separate_clusters};
 
 use super::Problem;
 use crate::ignoring::CLUSTER_WIDE_CHECKS;

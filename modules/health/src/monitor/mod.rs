@@ -13,7 +13,7 @@ use formats::facts::{ClusterState, NodeFacts};
 use ha::forecast::{self, Cluster, Obstacle, Scope};
 use host::{Cmd, FileMode, Node};
 use observe::gather::add_latencies;
-use servicing::maintenance;
+use operation::maintenance_record;
 use tools::{services, time_sync, zpool};
 
 use crate::validate::{self, Expected};
@@ -60,8 +60,11 @@ pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
     let offset = time_sync::query(node, COMMAND_TIMEOUT).ok().flatten().and_then(|sync| sync.offset);
     // If the maintenance state is unavailable, all nodes count as in service. An unnecessary alert is better than a
     // missed one.
-    let out_of_service =
-        if inspection.facts.pmxcfs.mounted { maintenance::out_of_service(node) } else { Ok(BTreeSet::new()) };
+    let out_of_service = if inspection.facts.pmxcfs.mounted {
+        maintenance_record::out_of_service(node)
+    } else {
+        Ok(BTreeSet::new())
+    };
     let out_of_service = out_of_service.unwrap_or_else(|error| {
         eprintln!("{error:#}");
         BTreeSet::new()

@@ -3,7 +3,7 @@
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use formats::facts::Service;
 use formats::finding::Finding;
-use membership::qdevice;
+use repair::qdevice;
 use tools::{quorumtool, services};
 
 use super::{RECOVER, Subject};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use formats::finding::Finding;
 use formats::root_keys::SHARED;
-use membership::revoked_keys::{self, RECORD_PATH};
+use repair::trust::revoked_keys::{self, RECORD_PATH};
 use tools::sshd::AUTHORIZED_KEYS;
 
 use super::Subject;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use formation::preflight::link_networks::{mismatches, shared_network};
 use formats::facts::{ClusterNode, NodeFacts};
 use formats::finding::Finding;
 use formats::network::{Network, addresses_equal};
-use membership::link_networks::{mismatches, shared_network};
 
 use super::Subject;
 

@@ -10,7 +10,7 @@ use formats::replication::{self, Job};
 use ha::awaiting_disks;
 use host::Node;
 use observe::replicas;
-use servicing::{maintenance, outage};
+use operation::{hold, maintenance_record};
 use tools::guests::{self, Kind};
 use tools::lrm::ManagerStatus;
 
@@ -55,8 +55,8 @@ pub(super) struct Subject<'a> {
 }
 
 fn no_maintenance(&Subject { node, cluster, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let out_of_service = maintenance::out_of_service(node)?;
-    let mut names: BTreeSet<String> = maintenance::in_maintenance(node)?.into_iter().collect();
+    let out_of_service = maintenance_record::out_of_service(node)?;
+    let mut names: BTreeSet<String> = maintenance_record::all(node)?.into_iter().collect();
     names.extend(out_of_service.iter().cloned());
     names.retain(|name| cluster.node(name).is_some());
     if names.is_empty() {
@@ -88,7 +88,7 @@ fn no_maintenance(&Subject { node, cluster, .. }: &Subject<'_>) -> anyhow::Resul
 }
 
 fn guests_available(&Subject { node, cluster, ignore }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (offline, out_of_service) = (cluster.offline(), maintenance::out_of_service(node)?);
+    let (offline, out_of_service) = (cluster.offline(), maintenance_record::out_of_service(node)?);
     let mut problems = Vec::new();
     for Replicated { sid, owner, jobs } in unmanaged_guests(node)? {
         let is_lost = offline.contains(&owner)
@@ -111,7 +111,7 @@ fn guests_available(&Subject { node, cluster, ignore }: &Subject<'_>) -> anyhow:
 }
 
 fn replication_enabled(&Subject { node, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    if outage::is_holding(node) {
+    if hold::is_holding(node) {
         return Finding::skipped("the jobs are held until sddc.pve.start has run");
     }
     let removed =

@@ -2,7 +2,7 @@
 //! one that the administrator has stopped.
 
 use formats::finding::Finding;
-use servicing::outage;
+use operation::hold;
 use tools::{pve_firewall, services};
 
 use super::Subject;
@@ -21,7 +21,7 @@ pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let has_cron_job = cron_jobs.lines().any(|line| !line.starts_with('#') && line.contains(" vzdump "));
     // Each unit, whether this node needs it, and what happens without it. `guests-released` reports a held scheduler.
     let mut units = vec![
-        (SCHEDULER, !outage::is_holding(node), "backup and replication jobs do not run"),
+        (SCHEDULER, !hold::is_holding(node), "backup and replication jobs do not run"),
         ("cron", has_cron_job, "the backup jobs in vzdump.cron do not run"),
         (GUESTS, !facts.guests.is_empty(), "guests do not start and shut down with the node"),
         ("qmeventd", has_vm, "VMs cannot finish a shutdown or reboot"),

@@ -7,7 +7,7 @@ use formats::finding::Finding;
 use host::Deadline;
 use observe::clocks;
 use operation::cluster_lock::{self, ClusterLock};
-use servicing::outage::{self, Hold};
+use operation::hold::{self, Hold};
 use tools::services::required_units;
 use tools::time_sync;
 
@@ -101,7 +101,7 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
     let not_started: Vec<_> =
         Hold::load(node)?.unwrap_or_default().guests.iter().map(|guest| guest.vmid.to_string()).collect();
     let hint = "run sddc.pve.start to start them; sddc.pve.reinstate also starts them when it finishes";
-    if outage::is_holding(node) {
+    if hold::is_holding(node) {
         return Finding::failed("this node's guests and scheduled jobs are on hold", hint);
     }
     if !not_started.is_empty() {
@@ -109,13 +109,13 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
             "run sddc.pve.start to retry and see the reason, or use pve_start_skip to leave a guest stopped";
         return Finding::failed(format!("these guests did not start: {}", not_started.join(", ")), hint);
     }
-    if node.exists(outage::restored::HELD_JOBS) {
+    if node.exists(host::paths::HELD_JOBS) {
         return Finding::failed(
             "HA and the scheduled jobs have been on hold since the restore",
             "run sddc.pve.start on all members",
         );
     }
-    let mut awaited_nodes = node.list(outage::failback::HELD_FAILBACK)?;
+    let mut awaited_nodes = node.list(host::paths::HELD_FAILBACK)?;
     awaited_nodes.retain(|name| !host::is_temp_file(name));
     // Other nodes that are online report their own failback hold.
     awaited_nodes.retain(|name| *name == subject.facts.node || !subject.facts.pmxcfs.online.contains(name));
@@ -123,7 +123,7 @@ pub(super) fn guests_released(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         let hint = format!(
             "run sddc.pve.start once that node is fully restored. If the node will not return, enable failback and \
              remove {}",
-            outage::failback::HELD_FAILBACK
+            host::paths::HELD_FAILBACK
         );
         return Finding::failed(
             format!(

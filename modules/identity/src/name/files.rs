@@ -1,11 +1,11 @@
 //! The files in which a node's name is replaced. Only the settings that hold node names are changed, because the name may
 //! also be an ordinary word.
 
+use formation::credential::authorized_keys;
 use formats::etc_pve::Subject;
 use formats::{known_hosts, root_keys};
 use host::Node;
-use membership::credential::authorized_keys;
-use membership::member_keys;
+use repair::trust::member_keys;
 use tools::sshd;
 
 use super::Rename;

@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use formation::conf_change::{conf_guard, reload};
 use formats::corosync_conf::CorosyncConf;
 use formats::inventory::node_name;
 use ha::disarm;
 use host::{Cmd, Node, Progress};
-use membership::{admission, conf_guard, reload};
 use operation::audit::Entry;
-use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
+use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock, NODELIST_LOCK};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -232,7 +232,7 @@ impl Request {
         let (node, deadline, Rename { from, to, .. }) = (run.node, run.deadline, &self.rename);
         if conf(node)?.node(to).is_none() {
             let _locks = [
-                ClusterLock::acquire_for(run, admission::NODELIST_LOCK, deadline)?,
+                ClusterLock::acquire_for(run, NODELIST_LOCK, deadline)?,
                 ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, deadline)?,
             ];
             let cluster =

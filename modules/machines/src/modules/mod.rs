@@ -4,13 +4,6 @@ use ansible_module::AnyModule;
 
 pub mod pve_debian;
 pub mod pve_network;
-pub mod pve_provision;
-pub mod pve_provision_info;
 
 /// The modules in the `pve` binary, which runs on nodes.
 pub static ON_NODES: &[&dyn AnyModule<host::Node>] = &[&pve_debian::MODULE, &pve_network::MODULE];
-
-/// The modules in the `pve-provision` binary, which runs on the host that installs other hosts and includes a web
-/// server.
-pub static ON_INSTALLERS: &[&dyn AnyModule<host::Node>] =
-    &[&pve_provision::MODULE, &pve_provision_info::MODULE];

@@ -80,7 +80,8 @@ pub(super) fn advice(cluster: &MembershipState) -> Vec<String> {
     let link_count = nodes.iter().map(|node| node.links.len()).max().unwrap_or(0);
     let votes = votequorum::votes(nodes);
     // The playbook refuses a device for other numbers.
-    let device = if crate::qdevice::is_useful(nodes) { " or a quorum device (sddc.pve.qdevice)" } else { "" };
+    let device =
+        if repair::qdevice::is_useful(nodes) { " or a quorum device (sddc.pve.qdevice)" } else { "" };
     match nodes.len() {
         0 | 1 => return notes,
         2 if cluster.options.quorum(nodes, 1) == 1 => notes.push(format!(

@@ -3,17 +3,18 @@
 
 use std::collections::BTreeSet;
 
+use formation::admission::{self, NewNode};
+use formation::conf_change::conf_guard;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterState, Ha, NodeFacts};
 use formats::inventory::DesiredNode;
 use formats::timeouts;
 use observe::membership_state::MembershipState;
+use repair::qdevice;
 
 use super::forecast::advice;
 use super::members::Cluster;
 use super::{Action, Decision, Decisions, DeviceOutcome, Forecast, Plan, Request, refusal};
-use crate::admission::{self, NewNode};
-use crate::{conf_guard, qdevice};
 
 /// Plans the joins to an existing cluster.
 pub(super) fn plan_joins(

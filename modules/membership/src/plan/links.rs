@@ -3,29 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use anyhow::{Context, anyhow};
+use formation::preflight::link_networks::{addresses_near, links_of};
 use formats::corosync_conf::LinkAddress;
-use formats::corosync_conf::MAX_LINK;
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::inventory::{self, DesiredNode};
-use formats::network::{Network, addresses_equal};
-use serde_json::{Map, Value};
+use formats::network::addresses_equal;
 
 use super::{Request, refusal};
-pub(crate) use crate::link_networks::addresses_near;
-
-/// Parses the `link_networks` option into link numbers and networks.
-pub fn parse_networks(option: Option<Map<String, Value>>) -> anyhow::Result<Vec<(u8, Network)>> {
-    let parse_entry = |(number, network): (String, Value)| {
-        let link = number.parse().ok().filter(|number| *number <= MAX_LINK);
-        let link = link.with_context(|| {
-            format!("option \"link_networks\" has the invalid link number {number:?}: use a number from 0 to {MAX_LINK}")
-        })?;
-        let network = network.as_str().unwrap_or_default().parse();
-        Ok((link, network.map_err(|error| anyhow!("option \"link_networks\": link {link}: {error:#}"))?))
-    };
-    option.unwrap_or_default().into_iter().map(parse_entry).collect()
-}
 
 /// Assigns links to each node. Refuses a node that has no address, or more than one, in a link's network.
 pub(super) fn choose(request: &mut Request, decisions: &mut super::Decisions) {
@@ -174,49 +158,4 @@ pub(super) fn missing_link0_note(cluster: &ClusterConfig) -> Option<String> {
              links. To add link 0, set pve_link0 and run sddc.pve.links"
         )
     })
-}
-
-/// Returns a node's links, using the node's address in each of `networks`. An address that the inventory specifies for
-/// a link takes precedence.
-pub(crate) fn links_of(node: &DesiredNode, networks: &[(u8, Network)]) -> Result<Vec<LinkAddress>, String> {
-    let mut links: Vec<LinkAddress> = node.links.clone().unwrap_or_default();
-    // The node's own address is only the default for link 0, so a network specified for that link overrides it.
-    links.retain(|link| {
-        link.address != node.address || !networks.iter().any(|(number, _)| *number == link.number)
-    });
-    let Some(facts) = node.facts() else { return Ok(links) };
-    for (number, network) in networks {
-        if links.iter().any(|link| link.number == *number) {
-            continue;
-        }
-        let candidates: Vec<&str> = facts
-            .addresses
-            .iter()
-            .map(|own_address| own_address.address.as_str())
-            .filter(|address| network.contains(address))
-            .collect();
-        match candidates.as_slice() {
-            [address] => {
-                links.push(LinkAddress { number: *number, address: (*address).to_owned(), priority: None });
-            }
-            [] => {
-                let all_addresses: Vec<&str> =
-                    facts.addresses.iter().map(|own_address| own_address.address.as_str()).collect();
-                return Err(format!(
-                    "it has no address in {network}, the network of link {number} (its addresses are {}): configure \
-                     an address in that network, or correct the network",
-                    all_addresses.join(", ")
-                ));
-            }
-            several => {
-                return Err(format!(
-                    "it has several addresses in {network}, the network of link {number} ({}): specify which one to \
-                     use as its pve_link{number}",
-                    several.join(", ")
-                ));
-            }
-        }
-    }
-    links.sort_by_key(|link| link.number);
-    Ok(links)
 }

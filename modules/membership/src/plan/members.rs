@@ -8,9 +8,9 @@ use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts, Quorum};
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
+use repair::recovery::separate_clusters;
 
 use super::{Action, Decision, Decisions, Request, refusal};
-use crate::recovery::separate_clusters;
 
 const LINKS_REMEDY: &str = ". To change its links, run sddc.pve.links";
 
@@ -210,7 +210,7 @@ fn no_quorum_reason(facts: &NodeFacts, cluster: &Cluster<'_>) -> String {
         return format!(
             "the node is a member, but /etc/pve is not mounted (pve-cluster is {}): {}",
             state("pve-cluster"),
-            crate::pmxcfs_down::remedy(facts)
+            repair::recovery::pmxcfs_down::remedy(facts)
         );
     }
     match &facts.quorum {

@@ -3,7 +3,7 @@
 
 use super::members::Cluster;
 use super::{Action, Decision, Decisions, Request, refusal};
-use crate::recovery;
+use repair::recovery;
 
 /// Makes the decisions for members that [`recovery`] diagnoses as outdated rather than partitioned. Returns the names
 /// of those that will receive the current file.

@@ -14,7 +14,7 @@ const AUTHOR: &str = "The sddc.pve contributors (@sddc-pve)";
 fn main() {
     let mut files: BTreeMap<&str, String> = BTreeMap::new();
     let mut renamed = BTreeMap::new();
-    let product_modules = [&programs::modules(), machines::modules::ON_INSTALLERS].concat();
+    let product_modules = [&programs::modules(), provisioning::modules::ON_INSTALLERS].concat();
     let lab_modules = lab_modules::MODULES.iter().map(|module| (module.spec(), module.returns()));
     for (spec, returns) in
         product_modules.iter().map(|module| (module.spec(), module.returns())).chain(lab_modules)

@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fake::Fake;
+use formation::credential::password::{self, RestoreOutcome};
+use formation::credential::protocol::{self, Action, PeerRequest, Reply};
+use formation::credential::registry::RegisteredToken;
+use formation::credential::token::Token;
+use formation::credential::{client, issue, seal};
+use formation::{admission, answer, join, node_lock};
 use formats::corosync_conf::LinkAddress;
 use health::validate;
 use host::{Deadline, Node};
-use membership::credential::password::{self, RestoreOutcome};
-use membership::credential::protocol::{self, Action, PeerRequest, Reply};
-use membership::credential::registry::RegisteredToken;
-use membership::credential::token::Token;
-use membership::credential::{client, issue, seal};
-use membership::{admission, answer, join, node_lock, qdevice};
 use preparation::link_probe;
+use repair::qdevice;
 use serde_json::json;
 use tools::services;
 

@@ -108,7 +108,7 @@ fn join_is_rolled_back_when_the_node_is_not_a_member_yet() {
         assert_eq!(assert_closed(&fake), ("join".to_owned(), State::RolledBack), "{name}");
         assert_restored(&fixture, &fake);
         assert!(fake.machine().is_active("pve-cluster.service"), "{name}");
-        assert_eq!(membership::join::nodes_before(&fake.node(), "pve2"), Some(1), "{name}");
+        assert_eq!(formation::join::nodes_before(&fake.node(), "pve2"), Some(1), "{name}");
     }
 }
 
@@ -146,7 +146,7 @@ fn late_join_is_rolled_back_only_for_a_reset() {
     let error = rerun.unwrap_err().to_string();
     assert!(error.contains("was interrupted after this node became a member"), "{error}");
 
-    let reset_target = membership::leave::reset::target("pve3", "sddc-cluster");
+    let reset_target = formation::separation::reset_target("pve3", "sddc-cluster");
     let earlier_calls = fake.calls().len();
     let outcome = operation::recover_previous(&node, "reset", &reset_target, timeout, false).unwrap();
     assert!(matches!(outcome, PreviousOperation::Recovered(_)), "{outcome:?}");
@@ -188,7 +188,7 @@ fn removal_is_finished_using_the_existing_copy() {
 fn early_reset_is_closed_as_failed_and_remembered() {
     let fake = Fixture::read("reset-early").fake_node();
     let node = fake.node();
-    let target = membership::leave::reset::target("pve2", "sddc-cluster");
+    let target = formation::separation::reset_target("pve2", "sddc-cluster");
     assert_eq!(assert_closed(&fake), ("reset".to_owned(), State::Failed));
     assert!(node.exists("/etc/pve/corosync.conf"));
     assert!(

@@ -1,7 +1,5 @@
 //! Gathers facts about the guests on this node and the resources available to them on other nodes. Changes nothing.
 
-use std::collections::BTreeSet;
-
 use anyhow::Context;
 use formats::inventory::DesiredNode;
 use ha::eligibility::{self, NodeCapabilities};
@@ -9,23 +7,16 @@ use host::{Deadline, Node, Progress};
 use observe::controller::Controller;
 use observe::membership_state::MembershipState;
 use observe::replicas;
+use operation::maintenance_record::{self, out_of_service};
 use tools::guests::{self, Kind};
 use tools::{ceph, ha_manager, lrm, names, tasks, zpool};
 
 use super::{
     Action, Facts, Guest, MovedGuest, POLL_INTERVAL, Record, Request, StoppedGuest, TOOL_TIMEOUT,
-    leftover_drives, pending_network, record,
+    leftover_drives, pending_network,
 };
 
 const RESOURCES: &str = "/etc/pve/ha/resources.cfg";
-
-/// Returns the names of the nodes that are out of service, according to either their maintenance record or HA's
-/// maintenance mode.
-pub fn out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let mut names: BTreeSet<String> = record::out_of_service(node)?.into_iter().collect();
-    names.extend(lrm::ManagerStatus::read(node)?.nodes_in_maintenance().map(str::to_owned));
-    Ok(names)
-}
 
 /// Returns whether the administrator has taken a node out of service, so that an update or upgrade must not return it.
 pub fn stays_in_maintenance(node: &Node, name: &str) -> anyhow::Result<bool> {
@@ -105,7 +96,10 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
         without_device: ha::forecast::nodes_without_device_vote(node, &membership)?,
         membership,
         // This includes nodes that the administrator has put into HA maintenance mode directly.
-        in_maintenance: out_of_service(node)?.into_iter().chain(record::awaiting_guests(node)?).collect(),
+        in_maintenance: out_of_service(node)?
+            .into_iter()
+            .chain(maintenance_record::awaiting_guests(node)?)
+            .collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
         rules: ha_config.placement(),

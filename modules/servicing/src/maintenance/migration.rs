@@ -7,11 +7,11 @@ use formats::replication;
 use host::{Deadline, Node, Output, Progress};
 use observe::replicas;
 use operation::Run;
+use operation::maintenance_record::{MovedGuest, StoppedGuest};
 use tools::guests::{self, Kind, MigrationOptions};
 
 use super::inspect::{is_managed, is_on_node};
 use super::power::{SHUTDOWN_TIMEOUT, start};
-use super::record::{MovedGuest, StoppedGuest};
 use super::{POLL_INTERVAL, Request, busy, ha_migration};
 
 /// Error for a migration in which QEMU exited immediately on the target because of missing CPU features. The VM keeps

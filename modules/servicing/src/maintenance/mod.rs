@@ -23,7 +23,6 @@ mod plan;
 mod power;
 mod prechecks;
 pub mod reboots;
-mod record;
 mod refusals;
 mod reinstatement;
 pub mod retirement;
@@ -38,6 +37,9 @@ use std::time::Duration;
 use anyhow::Context;
 use host::Node;
 use operation::audit::Entry;
+pub use operation::maintenance_record::{
+    MovedGuest, Record, StoppedGuest, all as in_maintenance, out_of_service,
+};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -49,12 +51,10 @@ pub use facts::{Facts, Guest};
 pub use forecast::assume_finished;
 pub(crate) use inspect::running_guests;
 pub use inspect::{
-    ensure_empty, gather_facts, guests_migrated_from, is_done, is_interrupted, out_of_service,
-    stays_in_maintenance,
+    ensure_empty, gather_facts, guests_migrated_from, is_done, is_interrupted, stays_in_maintenance,
 };
 pub use plan::{Plan, plan};
 pub(crate) use power::SHUTDOWN_TIMEOUT;
-pub use record::{MovedGuest, Record, StoppedGuest, all as in_maintenance};
 pub use refusals::REFUSALS;
 pub use reinstatement::cannot_return_message;
 use reinstatement::{migrate_guests_back, reinstate, return_to_service};

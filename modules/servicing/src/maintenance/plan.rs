@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use formats::finding::Finding;
 use formats::ha_config::RuleIndex;
+use operation::maintenance_record::{MovedGuest, StoppedGuest};
 use tools::guests::Kind;
 
 use super::budget::Budget;
 use super::destination::{MEMORY_FORECAST, Targets, target_nodes};
 use super::facts::{Facts, Guest};
 use super::obstacles::Candidate;
-use super::record::{MovedGuest, StoppedGuest};
 use super::{Request, prechecks};
 
 /// The planned action for each guest.

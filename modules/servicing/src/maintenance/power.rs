@@ -9,11 +9,11 @@ use formats::guest_config::Startup;
 use host::{Deadline, Node, Progress};
 use operation::Run;
 use operation::journal::unix_seconds;
+use operation::maintenance_record::{Record, StoppedGuest};
 use tools::guests;
 
 use super::POLL_INTERVAL;
 use super::inspect::{is_on_node, running_guests};
-use super::record::{Record, StoppedGuest};
 
 /// Shutdown timeout for a guest that does not configure its own. Proxmox VE uses the same value when it shuts down a
 /// node.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
 use formats::ha_config::{RuleIndex, Section};
+use host::paths::HELD_FAILBACK;
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use tools::guests::{self, Kind};
@@ -15,10 +16,6 @@ use tools::{ha_manager, pvesm, sdn};
 use super::TOOL_TIMEOUT;
 use super::disks::STORAGE_STATUS_TIMEOUT;
 use super::member::online;
-
-/// Directory with one file per node. Each file lists, one per line, the resources whose failback to that node is
-/// suspended.
-pub const HELD_FAILBACK: &str = "/etc/pve/priv/sddc-pve/held-failback";
 
 /// The resources that HA would move to a node as soon as it comes online.
 #[derive(Debug, Default)]

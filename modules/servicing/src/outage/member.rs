@@ -10,9 +10,9 @@ use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use host::paths::RUNTIME_DIR;
 use host::{Cmd, Deadline, Lock, Node, Progress};
 use observe::controller::Controller;
+use operation::hold::{self, Hold};
 use tools::{ceph, guests, mounts, names, pmxcfs, services, tasks};
 
-use super::hold::{self, Hold};
 use super::progress::{Attempt, Status};
 use super::start::{self, AT_BOOT};
 use super::stopping::GuestShutdown;
@@ -162,7 +162,7 @@ fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> any
     let mut hold =
         if AT_BOOT.is_scheduled(node) { Hold::load(node)?.unwrap_or_default() } else { Hold::active(node)? };
     // So do the guests that Proxmox VE is about to start, for example as soon as the node has quorum.
-    let is_about_to_start = !hold::is_holding(node) && start::is_booting(node)?;
+    let is_about_to_start = !hold::is_holding(node) && hold::is_booting(node)?;
     let awaited = if is_about_to_start {
         selection::guests_started_at_boot(node, &names::own_name(node)?)?
     } else {

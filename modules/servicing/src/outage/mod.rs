@@ -6,7 +6,6 @@
 
 mod disks;
 pub mod failback;
-mod hold;
 mod jobs;
 pub mod member;
 mod progress;
@@ -24,8 +23,6 @@ mod stopping;
 mod tests;
 
 use std::time::Duration;
-
-pub use hold::{Hold, hold_services, is_holding};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

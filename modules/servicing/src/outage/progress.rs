@@ -7,13 +7,13 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use host::paths::RUNTIME_DIR;
 use host::{Deadline, FileMode, Node, Progress};
+use operation::hold::{self, Hold};
 use operation::journal::unix_seconds;
 use serde::{Deserialize, Serialize};
 use tools::guests::{self, Kind};
 use tools::{member_ssh, names, services};
 
 use super::TOOL_TIMEOUT;
-use super::hold::{self, Hold};
 use super::member::{self, online};
 use super::start::{AT_BOOT, BOOT_TIMEOUT};
 

@@ -7,11 +7,12 @@ use std::time::Duration;
 use anyhow::bail;
 use formats::ha_config::Section;
 use host::{Deadline, Node, Progress};
+use operation::hold;
 use tools::guests::Kind;
 use tools::ha_manager;
 use tools::lrm::ManagerStatus;
 
-use super::{POLL_INTERVAL, TOOL_TIMEOUT, hold, restored};
+use super::{POLL_INTERVAL, TOOL_TIMEOUT, restored};
 use crate::maintenance::StoppedGuest;
 
 /// Timeout for the HA manager to react to a change. It runs every ten seconds.

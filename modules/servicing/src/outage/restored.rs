@@ -9,13 +9,10 @@ use anyhow::Context;
 use formats::encoding::{decode, encode};
 use formats::section_file::{Dialect, Section, SectionFile};
 use formats::{ha_config, replication};
-use host::paths::HELD_HA;
+use host::paths::{HELD_HA, HELD_JOBS};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 
-/// Directory for the held `jobs.cfg` and `vzdump.cron`. Every restore creates it, and it exists until the cluster is
-/// released. It is separate from [`HELD_HA`], which release 1.1.0 deletes as a whole.
-pub const HELD_JOBS: &str = "/etc/pve/priv/sddc-pve/held-jobs";
 /// Directory with an empty file for each replication job that a restore has disabled. The file exists until the guest's
 /// node has compared its disks with the replica.
 pub const HELD_REPLICATION: &str = "/etc/pve/priv/sddc-pve/held-replication";

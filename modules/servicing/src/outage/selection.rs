@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use formats::replication::Job;
 use host::Node;
+use operation::hold::Hold;
 use tools::guests::{self, Kind};
 use tools::zfs;
 use tools::zpool::{self, Pool};
 
-use super::hold::Hold;
 use super::jobs::Inspector;
 use super::replicas::{self, Comparison, Verdict};
 use super::restored::{self, HELD_REPLICATION};

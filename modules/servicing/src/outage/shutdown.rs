@@ -118,7 +118,7 @@ pub fn find_problems(node: &Node) -> anyhow::Result<Vec<String>> {
 
 /// Returns whether an earlier shutdown has begun and has not been followed by a start.
 pub fn has_begun(node: &Node) -> bool {
-    node.exists(OUTAGE) && super::is_holding(node)
+    node.exists(OUTAGE) && operation::hold::is_holding(node)
 }
 
 /// Shuts the cluster down on behalf of a UPS daemon. The shutdown is forced, and runs in this process so that no other

@@ -9,6 +9,7 @@ use anyhow::{bail, ensure};
 use host::paths::{OUTAGE, RUNTIME_DIR};
 use host::{Deadline, FileMode, Node, Progress};
 use operation::audit::Entry;
+use operation::hold::{self, Hold};
 use operation::{Deferred, Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,7 +17,6 @@ use tools::guests::{self, Kind};
 use tools::{ceph, names, pvesm, sdn, services};
 
 use super::disks::STORAGE_STATUS_TIMEOUT;
-use super::hold::{self, Hold};
 use super::member::online;
 use super::progress::Status;
 use super::record::Outage;
@@ -383,13 +383,7 @@ fn not_ready_reason(node: &Node) -> anyhow::Result<Option<&'static str>> {
     if !is_standalone && !observe::is_pmxcfs_quorate(node)? {
         return Ok(Some("the node has no quorum"));
     }
-    Ok(is_booting(node)?.then_some("the node is still booting"))
-}
-
-/// Returns whether pve-guests.service has yet to finish in this boot. It waits for quorum.
-pub(super) fn is_booting(node: &Node) -> anyhow::Result<bool> {
-    let unit = &services::query(node, &["pve-guests"], TOOL_TIMEOUT)?["pve-guests"];
-    Ok(unit.is_enabled() && !["active", "failed"].contains(&unit.active.as_str()))
+    Ok(hold::is_booting(node)?.then_some("the node is still booting"))
 }
 
 fn missing_members_and_osds(node: &Node) -> anyhow::Result<Vec<String>> {

@@ -11,6 +11,7 @@ use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, golden};
 use host::Output;
 use host::paths::{HELD_HA, OUTAGE};
+use operation::hold::{Hold, hold_services, is_holding};
 use serde_json::{Map, Value, json};
 
 use super::*;

@@ -6,6 +6,7 @@ mod variables;
 
 use std::net::IpAddr;
 
+use formation::preflight::Purpose;
 use formats::corosync_conf::LinkAddress;
 use formats::excerpts::{ComparedFacts, PublicFacts};
 use formats::facts::{ClusterState, NodeFacts};
@@ -13,7 +14,6 @@ use formats::inventory::{DesiredNode, NodeWithFacts};
 use ha::forecast::Change;
 use host::https::Fingerprint;
 use membership::plan::DeviceOutcome;
-use membership::preflight::Purpose;
 use observe::gather::Revision;
 use serde::{Deserialize, Serialize};
 

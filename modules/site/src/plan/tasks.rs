@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use ansible_module::Returns;
+use formation::preflight::Purpose;
 use ha::forecast::Change;
 use membership::plan::DeviceOutcome;
-use membership::preflight::Purpose;
 use serde_json::{Value, json};
 
 use super::{HostPlan, Phase, Plan, ValidationTiming};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use formation::credential::Kind;
 use formats::inventory;
-use membership::credential::Kind;
 use module_support::audit::AuditPolicy;
 use module_support::comma_list;
 use preparation::modules::pve_node_prepare::spec::TimeService;

@@ -1,7 +1,7 @@
 //! Combines the inventory hosts with the facts and variables that each has shared. This module performs no I/O.
 
+use formation::modules::pve_inventory_info;
 use formats::inventory::{DesiredNode, hosts};
-use membership::modules::pve_inventory_info;
 
 use crate::fields::Failure;
 use crate::inspect::Inspection;

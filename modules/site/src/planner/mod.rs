@@ -11,11 +11,12 @@ mod preview;
 mod spelling;
 
 use ansible_module::{Diff, Options, Outcome};
+use formation::modules::pve_inventory_info;
+use formation::side_effects;
 use formats::corosync_conf::LinkAddress;
 use formats::inventory::{DesiredNode, NodeWithFacts};
-use membership::modules::{pve_cluster_plan_info, pve_inventory_info};
+use membership::modules::pve_cluster_plan_info;
 use membership::plan::{Plan as ClusterPlan, Request};
-use membership::side_effects;
 
 use super::fields::Failure;
 use super::plan::{Cluster, HostPlan, Method, Phase, Plan, UnfinishedOperation};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use membership::local_config::{self, BACKUP_DIR};
+use formation::guests::local_config::{self, BACKUP_DIR};
 use membership::plan::Plan as ClusterPlan;
 
 use super::hosts::Host;

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, bail, ensure};
 use formats::replication::JOBS;
 use ha::modules::pve_ha;
+use operation::hold::Hold;
 use replication_model::zfs::Node;
 use replication_model::{Cluster, Event, Fault, History, Job, Kind, Maker, VMID};
 use serde_json::json;
 use servicing::modules::pve_start;
-use servicing::outage::{Hold, restored};
+use servicing::outage::restored;
 
 use crate::harm::{self, Harm};
 use crate::member::Member;

@@ -7,19 +7,20 @@ use std::time::Duration;
 
 use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
+use formation::credential::authorized_keys;
 use formats::corosync_conf::CorosyncConf;
 use formats::inventory::DesiredNode;
 use formats::storages::{Storage, Storages};
 use host::{Deadline, Node};
-use membership::credential::authorized_keys;
-use membership::leave::presence::KnownAddresses;
-use membership::revoked_keys;
 use module_support::audit::Entry;
 use module_support::steps::{Steps, WorkResult};
 use observe::gather::gather;
+use observe::presence::KnownAddresses;
 use observe::replicas::{self, Replica};
 use operation::cluster_lock::ClusterLock;
-use servicing::outage::{Hold, failback, hold_services, restored};
+use operation::hold::{Hold, hold_services};
+use repair::trust::revoked_keys;
+use servicing::outage::{failback, restored};
 use tools::{apt, names, root_access, ssh_keys, zfs_encryption};
 
 use crate::reinstate::{self, Request};

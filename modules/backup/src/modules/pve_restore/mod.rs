@@ -9,11 +9,11 @@ use ansible_module::{Diff, Failure, Module, ModuleResult, Outcome};
 use formats::certificate;
 use formats::corosync_conf::{CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
-use membership::leave::presence::responding_addresses;
 use module_support::audit::Entry;
 use module_support::comma_list;
 use module_support::session::Session;
 use module_support::steps::{Steps, WorkResult};
+use observe::presence::responding_addresses;
 use operation::Operation;
 use tools::names;
 

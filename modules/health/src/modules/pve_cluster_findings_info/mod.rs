@@ -6,13 +6,13 @@ pub mod spec;
 use std::time::Duration;
 
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
+use formation::modules::pve_inventory_info;
 use formats::check;
 use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::{Finding, Severity};
 use formats::inventory::DesiredNode;
 use formats::inventory::hosts::{self, Host};
 use host::{Deadline, Node};
-use membership::modules::pve_inventory_info;
 use serde_json::{Map, Value, json};
 use tools::names;
 
@@ -69,7 +69,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     compare_views(node, &mut observations, &expected, Duration::from_secs(args.timeout))?;
 
     let mut problems = causes::problems(&observations, &expected.ignore);
-    let diagnosis = membership::recovery::diagnose(&cluster, &nodes);
+    let diagnosis = repair::recovery::diagnose(&cluster, &nodes);
     causes::refer_to_recover(&mut problems, &diagnosis);
     causes::report_separate_clusters(&mut problems, &diagnosis);
     let errors = problems.iter().filter(|problem| problem.severity == Severity::Error).count();

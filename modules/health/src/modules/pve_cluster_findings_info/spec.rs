@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formation::modules::pve_inventory_info::spec::{HostEntry, Nodes};
 use formats::finding::Finding;
-use membership::modules::pve_inventory_info::spec::{HostEntry, Nodes};
 use module_support::limits;
 use module_support::shared_spec::{REQUIRES_ROOT, TIMEOUT_RANGE};
 use serde::Deserialize;

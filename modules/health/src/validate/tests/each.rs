@@ -73,7 +73,7 @@ const CASES: &[Case] = &[
     Case("root-keys-linked", |fake, _| {
         std::fs::remove_file(fake.path("/root/.ssh/authorized_keys")).unwrap()
     }),
-    Case("guests-released", |fake, _| servicing::outage::Hold::default().activate(&fake.node()).unwrap()),
+    Case("guests-released", |fake, _| operation::hold::Hold::default().activate(&fake.node()).unwrap()),
     Case("sdn-loaded", |fake, _| {
         fake.write(tools::sdn::APPLIED, r#"{"version": 2, "vnets": {"ids": {"vn1": {}}}}"#)
     }),

@@ -134,7 +134,7 @@ fn scheduler_that_is_held_or_waits_for_the_guests_is_not_reported() {
     };
     assert_eq!(status(|_| {}), Status::Failed);
     assert_eq!(
-        status(|fake| servicing::outage::Hold::default().activate(&fake.node()).unwrap()),
+        status(|fake| operation::hold::Hold::default().activate(&fake.node()).unwrap()),
         Status::Passed
     );
     let queue = |fake: &Fake| {

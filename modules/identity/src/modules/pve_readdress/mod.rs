@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ansible_module::{Module, ModuleResult, Outcome};
+use formation::modules::pve_inventory_info;
 use host::{Deadline, Node};
-use membership::modules::pve_inventory_info;
 use module_support::audit::Entry;
 use module_support::steps::{Steps, WorkResult};
 use serde_json::json;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
+use formation::modules::pve_inventory_info::spec::HostEntry;
 use formats::inventory::DesiredNode;
-use membership::modules::pve_inventory_info::spec::HostEntry;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT};

@@ -5,9 +5,9 @@ pub mod spec;
 use std::time::Duration;
 
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
+use formation::modules::pve_inventory_info;
 use formats::inventory::is_node_name;
 use host::{Deadline, Node};
-use membership::modules::pve_inventory_info;
 use module_support::audit::Entry;
 use module_support::session::Session;
 use module_support::steps::{Steps, WorkResult};

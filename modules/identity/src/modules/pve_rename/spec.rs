@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Options, Returns, Spec};
-use membership::modules::pve_inventory_info::spec::HostEntry;
+use formation::modules::pve_inventory_info::spec::HostEntry;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::session::SessionOutput;

@@ -4,12 +4,11 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::ConfNode;
 use host::Node;
 use observe::membership_state::MembershipState;
+use observe::presence::KnownAddresses;
 use tools::{cfgtool, lrm, quorumtool};
 
 use super::roles::{self, Roles};
 use super::{Leftovers, Request, TOOL_TIMEOUT, ha_state, leftovers};
-use crate::conf_guard;
-use crate::leave::presence::KnownAddresses;
 
 /// Facts about the node to remove, as seen from this member.
 #[derive(Debug, Default)]
@@ -105,7 +104,7 @@ pub fn inspect(node: &Node, request: &Request) -> anyhow::Result<Facts> {
     let mut stopped = request.also_stopped.clone();
     stopped.extend(request.is_verified_stopped.then(|| name.clone()));
     let mut facts = Facts {
-        is_quorum_forced: conf_guard::is_quorum_forced(&conf, &running, &stopped),
+        is_quorum_forced: observe::membership_state::is_quorum_forced(&conf, &running, &stopped),
         is_pending: conf_entry.is_some() && !is_online && !has_been_online(name),
         guests: observe::guests(node, name)?,
         replication_jobs: observe::replicas::job_ids_to(node, name)?,

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use host::Node;
+use repair::trust::member_keys;
+use repair::trust::revoked_keys::{self, RECORD_PATH};
 use tools::root_access::{self, Entry};
 
 use super::{Edit, Request};
-use crate::member_keys;
-use crate::revoked_keys::{self, RECORD_PATH};
 
 /// A node's SSH keys that are authorised on this member, and the edits needed to revoke them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,15 +5,15 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use formation::credential::authorized_keys;
 use formats::etc_pve::{self, Kind, Subject, Syntax};
 use formats::{encoding, known_hosts, replication, text};
 use host::paths::{AWAITING_DISKS, MAINTENANCE, NONCES, REPLACEMENTS};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
+use repair::trust::revoked_keys;
 
 use super::{NodeKeys, Request, keys, references};
-use crate::credential::authorized_keys;
-use crate::revoked_keys;
 
 /// What can refer to a node.
 const SUBJECTS: [Subject; 4] = [Subject::Node, Subject::BoundNode, Subject::Address, Subject::Host];

@@ -15,18 +15,16 @@ mod roles;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use formation::conf_change::{delist, reload};
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use host::Progress;
 use operation::audit::Entry;
-use operation::cluster_lock::ClusterLock;
+use operation::cluster_lock::{ClusterLock, NODELIST_LOCK};
 use operation::{Operation, Run, safety_copy};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::quorumtool;
 
-use crate::admission::NODELIST_LOCK;
-use crate::leave::delist;
-use crate::reload;
 pub use inspect::{Facts, inspect};
 pub use keys::NodeKeys;
 pub use leftovers::{Edit, Leftovers};

@@ -11,6 +11,7 @@ pub mod shared_storages;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use formation::separation::{self, separate};
 use formats::etc_pve::{self, Kind, Subject};
 use formats::facts::ClusterState;
 use formats::root_keys;
@@ -19,12 +20,11 @@ use host::{Cmd, FileMode, Node};
 use observe::gather::gather;
 use operation::audit::Entry;
 use operation::{Journal, Operation, Run, State, safety_copy};
+use repair::qdevice;
+use repair::trust::revoked_keys;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tools::{mounts, names, services, sshd};
-
-use crate::leave::separation::separate;
-use crate::{qdevice, revoked_keys};
 
 /// Directory for the backup copies of /etc/pve, one from before each reset.
 const BACKUP_DIR: &str = "/var/lib/sddc-pve/resets";
@@ -72,19 +72,14 @@ pub struct OtherNode {
     pub addresses: Vec<String>,
 }
 
-/// Returns the operation target that identifies the reset of a node.
-pub fn target(node: &str, cluster_name: &str) -> String {
-    format!("{node} out of {cluster_name:?}")
-}
-
 operation::register!(Request);
 
 impl Operation for Request {
-    const KIND: &'static str = "reset";
+    const KIND: &'static str = separation::RESET;
     const RESUMES_AFTER_CRASH: bool = true;
 
     fn target(&self) -> String {
-        target(&self.node, &self.cluster_name)
+        separation::reset_target(&self.node, &self.cluster_name)
     }
 
     fn audit_entry(&self) -> Entry {
@@ -254,7 +249,7 @@ fn remove_cluster_data(node: &Node, request: &Request) -> anyhow::Result<()> {
     node.remove(revoked_keys::RECORD_PATH)?;
     node.remove(paths::HA_DISARMED)?;
     node.remove(paths::QDEVICE_PAUSED)?;
-    node.remove(crate::qdevice::PAUSED_SECTION)?;
+    node.remove(repair::qdevice::PAUSED_SECTION)?;
     retain_lines(node, SHARED_AUTHORIZED_KEYS, |line| {
         !is_other_nodes_key(line, others) && !root_keys::is_token(line)
     })?;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ansible_module::{Diff, Failure, ModuleResult, Outcome};
+use formation::admission::withdrawal;
 use formats::corosync_conf::CorosyncConf;
 use formats::finding::Finding;
 use formats::inventory::is_node_name;
@@ -19,7 +20,6 @@ use tools::{ceph, root_access, ssh_keys};
 
 use super::spec::{Args, NodeArgs, Output, Removal};
 use crate::leave::removal::{self, Facts, Leftovers};
-use crate::leave::withdrawal;
 
 /// The part of the timeout that is reserved for the removal itself.
 const REMOVAL_RESERVE: Duration = Duration::from_secs(30);
@@ -264,7 +264,7 @@ fn inspect_all(
     if !inspection.removed.is_empty() && !args.only_pending {
         // The nodes leave one at a time, so only the first one never needs a new corosync.conf.
         let leaving = Vec::from_iter(args.nodes.first().map(|requested| requested.name.clone()));
-        let refusals = crate::conf_guard::query(node, &leaving)?;
+        let refusals = formation::conf_change::conf_guard::query(node, &leaving)?;
         has_permanent_finding |= !refusals.is_empty();
         inspection.findings.extend(refusals);
     }

@@ -5,14 +5,14 @@ mod plan;
 pub mod spec;
 
 use ansible_module::{Diff, Module, ModuleResult};
+use formation::admission::{self, Request};
+use formation::credential::seal;
+use formation::preflight::newer_release;
 use host::Node;
 use module_support::session::Session;
 use operation::Operation;
 use serde_json::{Map, Value};
 
-use crate::admission::{self, Request};
-use crate::credential::seal;
-use crate::newer_release;
 use spec::{Admission, Args, Output, State};
 
 /// Entry point and specification of the module.
@@ -62,11 +62,14 @@ fn admit(node: &Node, check_mode: bool, args: &Args) -> ModuleResult<Output> {
     // Otherwise the operation does this, once it has the lock.
     if needs_admission && check_mode {
         session.inspect("check that corosync.conf can be changed", |node| {
-            crate::conf_guard::ensure_none(&crate::conf_guard::query(node, &[])?)
+            formation::conf_change::conf_guard::ensure_none(&formation::conf_change::conf_guard::query(
+                node,
+                &[],
+            )?)
         })?;
     }
     if needs_admission || !decision.pending.is_empty() {
-        crate::trust::ensure_ca_usable(node)
+        observe::node_certificate::ensure_ca_usable(node)
             .map_err(|error| session.refusal(&context, &[format!("{error:#}")]))?;
     }
     if check_mode {

@@ -1,12 +1,12 @@
 //! Plans an admission from a member's facts, without any I/O.
 
+use formation::admission::{Decision, NewNode, decide, ha_problem};
+use formation::preflight::link_networks::{self, MemberLinks};
 use formats::corosync_conf::{ConfNode, CorosyncConf, by_number};
 use formats::facts::{Address, ClusterState, NodeFacts};
 use observe::membership_state::MembershipState;
 
 use super::spec::{Args, NodeArgs, State};
-use crate::admission::{Decision, NewNode, decide, ha_problem};
-use crate::link_networks::{self, MemberLinks};
 
 /// The planned admission, and its effect on corosync.conf.
 pub(super) struct Plan {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
+use formation::admission::NewNode;
 use formats::corosync_conf::{LinkAddress, by_number};
 use module_support::audit::AuditPolicy;
 use module_support::limits;
@@ -13,12 +14,11 @@ use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LINK, NODE_IDS, REQUIRES_
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::admission::NewNode;
 use crate::leave::removal::IGNORABLE;
 
 const CHOICES_OF_IGNORE: [&str; 5] = {
     let [node_answers, replication, ceph_services, login_key] = IGNORABLE;
-    [node_answers, replication, ceph_services, login_key, crate::link_networks::CHECK_ID]
+    [node_answers, replication, ceph_services, login_key, formation::preflight::link_networks::CHECK_ID]
 };
 
 /// The validated module arguments.

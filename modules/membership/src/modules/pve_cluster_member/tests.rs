@@ -6,12 +6,14 @@ use fake::fixtures::{
 };
 use fake::harness::{fields, invocation, read_tree, run_module};
 use fake::{Fake, golden};
+use formation::credential::seal::{self, JoinData};
+use formation::modules::{pve_cluster_create, pve_cluster_join};
 use formats::corosync_conf::{ConfNode, CorosyncConf};
+use formats::facts::Address;
 use operation::{Journal, audit};
 use serde_json::json;
 
 use super::*;
-use crate::credential::seal::{self, JoinData};
 
 fn single_node_cluster() -> Fake {
     Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"))
@@ -476,4 +478,47 @@ fn a_member_with_an_unknown_major_release_admits_no_node() {
         "{result:?}"
     );
     assert_eq!(conf(&fake).nodes().len(), 1);
+}
+
+/// Returns a standalone node with an address in each of two networks.
+fn node_on_two_networks(number: u8) -> Fake {
+    let fake = fresh_node(&format!("pve{number}"), &format!("10.88.0.1{number}"));
+    let address = Address { address: format!("10.89.0.1{number}"), ..fake.machine().addresses[0].clone() };
+    fake.machine().addresses.push(address);
+    fake
+}
+
+fn two_links(first: &str, second: &str) -> Value {
+    json!([{"number": 0, "address": first}, {"number": 1, "address": second}])
+}
+
+#[test]
+fn member_refuses_crossed_links_and_chooses_those_of_a_join_request() {
+    let member = node_on_two_networks(1);
+    let args = json!({"cluster_name": "oracle", "links": two_links("10.89.0.11", "10.88.0.11")});
+    run_module(pve_cluster_create::run, &member.node(), &invocation(&pve_cluster_create::MODULE, args))
+        .unwrap();
+
+    let refused =
+        admit_nodes(&member, json!([{"name": "pve2", "links": two_links("10.88.0.12", "10.89.0.12")}]));
+    assert!(
+        refused["failed"] == true && refused["msg"].to_string().contains("breaks both links"),
+        "{refused:?}"
+    );
+    assert_eq!(conf(&member).node("pve2"), None);
+
+    let joiner = node_on_two_networks(2);
+    let join = |args| {
+        fields(run_module(
+            pve_cluster_join::run,
+            &joiner.node(),
+            &invocation(&pve_cluster_join::MODULE, args),
+        ))
+    };
+    let request = join(json!({"cluster_name": "oracle", "state": "requested"}));
+    let admitted = admit_nodes(&member, json!([request["join_request"]]));
+    let links: Vec<String> = conf(&member).node("pve2").unwrap().links.into_values().collect();
+    assert_eq!(links, ["10.89.0.12", "10.88.0.12"], "{admitted:?}");
+    let joined = join(json!({"cluster_name": "oracle", "join_data": admitted["join_data"]["pve2"]}));
+    assert_eq!(joined["changed"], true, "{joined:?}");
 }

@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formation::preflight::link_networks;
 use formats::excerpts::ComparedFacts;
 use formats::inventory::{DesiredNode, NodeWithFacts};
 use module_support::limits;
@@ -10,7 +11,7 @@ use module_support::shared_spec::{CLUSTER_NAME, NODE};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::plan::{Forecast, Request, links};
+use crate::plan::{Forecast, Request};
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -61,7 +62,7 @@ impl TryFrom<Args> for Request {
             nodes: args.nodes,
             primary: args.primary,
             token_coefficient: args.token_coefficient,
-            link_networks: links::parse_networks(args.link_networks)?,
+            link_networks: link_networks::parse_networks(args.link_networks)?,
             with_guests: args.with_guests,
             may_pause_device: args.pause_qdevice,
             batch_limit: args.wave_limit,

@@ -4,13 +4,13 @@ mod plan;
 pub mod spec;
 
 use ansible_module::{Diff, Module, ModuleResult, Outcome};
+use formation::separation;
 use host::Node;
 use module_support::session::Session;
 use module_support::shared_spec::SIDE_EFFECTS;
 use operation::Operation;
 
-use crate::dependents;
-use crate::leave::reset;
+use crate::leave::{dependents, reset};
 use plan::Plan;
 pub use plan::REFUSALS;
 use spec::{Args, Output};
@@ -31,7 +31,7 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
     // Check mode may assume that HA will be disarmed first. A real separation must not.
     args.ignore.retain(|id| check_mode || id != "ha-active");
     let cluster = args.confirm.clone();
-    let target = |own_name: &str| reset::target(own_name, &cluster);
+    let target = |own_name: &str| separation::reset_target(own_name, &cluster);
     let mut session = Session::begin(node, args.timeout, check_mode, reset::Request::KIND, target)?;
     let name = session.facts.node.clone();
     if let Some(text) = session.unfinished.take() {

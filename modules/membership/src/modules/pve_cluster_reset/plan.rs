@@ -3,12 +3,12 @@
 use formats::check::Check;
 use formats::facts::{ClusterNode, ClusterState, FORMER_NAME, Leftover, NodeFacts};
 use formats::network::addresses_equal;
+use repair::recovery::pmxcfs_down;
 use tools::ceph;
 
 use super::spec::{Args, Scope};
-use crate::dependents::Dependents;
+use crate::leave::dependents::Dependents;
 use crate::leave::reset::{OtherNode, Request};
-use crate::pmxcfs_down;
 
 /// Documentation entries for the reset checks that have an ID.
 pub const REFUSALS: &[Check] = &[

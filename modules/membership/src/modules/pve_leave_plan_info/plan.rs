@@ -6,13 +6,13 @@ use anyhow::{Context, ensure};
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
 use module_support::comma_list;
+use repair::qdevice;
 use result_docs::Documented;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::spec::Args;
 use crate::plan::DeviceOutcome;
-use crate::qdevice;
 
 const CEPH_CHECK: &str = "ceph-services";
 const STORAGES_CHECK: &str = "shared-storages";

@@ -6,11 +6,11 @@ pub mod spec;
 use std::collections::BTreeSet;
 
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
+use formation::modules::pve_inventory_info;
 use formats::inventory::hosts;
+use repair::recovery::separate_clusters;
 
-use crate::modules::pve_inventory_info;
 use crate::modules::pve_leave_plan_info::disarm_duration;
-use crate::recovery::separate_clusters;
 use spec::{Args, Output};
 
 /// Entry point and specification of the module.

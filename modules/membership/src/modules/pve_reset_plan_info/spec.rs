@@ -3,11 +3,10 @@
 #![allow(missing_docs, reason = "shared options and choices are documented in the option descriptions")]
 
 use ansible_module::{Options, Returns, SeeAlso, Spec};
+use formation::modules::pve_inventory_info::spec::HostEntry;
 use module_support::limits;
 use module_support::shared_spec::TIMEOUT_RANGE;
 use serde::Deserialize;
-
-use crate::modules::pve_inventory_info::spec::HostEntry;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]

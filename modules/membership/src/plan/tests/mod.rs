@@ -11,6 +11,7 @@ use super::*;
 mod batches;
 mod device;
 mod links;
+mod separate_clusters;
 mod votes;
 
 const THREE_NODE_CONF: &str = "12-three-nodes/pve1-files/corosync-conf-pve";

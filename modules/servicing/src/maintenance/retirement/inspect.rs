@@ -9,11 +9,12 @@ use ha::eligibility::NodeCapabilities;
 use host::Node;
 use observe::controller::Controller;
 use observe::membership_state::MembershipState;
+use operation::maintenance_record;
 use tools::guests::{self, Kind};
 use tools::{ha_manager, lrm};
 
 use crate::maintenance::inspect::has_ha;
-use crate::maintenance::{Facts, Guest, TOOL_TIMEOUT, leftover_drives, out_of_service, record};
+use crate::maintenance::{Facts, Guest, TOOL_TIMEOUT, leftover_drives, out_of_service};
 
 /// A leaving node with the guests that move.
 pub struct Source {
@@ -29,7 +30,7 @@ pub fn available_nodes(
     leaving: &[String],
 ) -> anyhow::Result<Vec<String>> {
     let mut excluded = out_of_service(node)?;
-    excluded.extend(record::awaiting_guests(node)?.into_iter().chain(leaving.iter().cloned()));
+    excluded.extend(maintenance_record::awaiting_guests(node)?.into_iter().chain(leaving.iter().cloned()));
     let manager = lrm::ManagerStatus::read(node)?;
     let names = membership.online_nodes().into_iter().map(|member| member.name.clone());
     Ok(names.filter(|name| !excluded.contains(name) && !manager.is_maintenance_requested(name)).collect())

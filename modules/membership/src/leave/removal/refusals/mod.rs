@@ -7,14 +7,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use formation::conf_change::conf_guard;
 use formats::check::Check;
 use formats::finding::Finding;
 use formats::votequorum;
 use tools::{ceph, lrm};
 
 use super::{Facts, Request};
-use crate::recovery::lost_members;
-use crate::{conf_guard, leave};
+use crate::leave;
 
 /// IDs of the checks that a caller may ignore.
 pub const IGNORABLE: [&str; 4] = ["node-answers", "replication", "ceph-services", "login-key"];
@@ -259,7 +259,7 @@ fn check_quorum(facts: &Facts, request: &Request) -> Option<Finding> {
         format!(
             "the cluster has no quorum ({online} of {expected} votes): bring the other members online\n  only if \
              they are permanently lost, run {}",
-            lost_members::command(&facts.membership.offline_members())
+            conf_guard::lost_members_command(&facts.membership.offline_members())
         ),
     )
 }
@@ -287,7 +287,7 @@ fn check_not_pair(facts: &Facts, request: &Request) -> Option<Finding> {
         format!(
             "{}\n  or power \"{name}\" off permanently, and run {}",
             leave::pair_problem(&request.cluster_name),
-            lost_members::command(std::slice::from_ref(name))
+            conf_guard::lost_members_command(std::slice::from_ref(name))
         ),
     )
 }
@@ -298,12 +298,12 @@ fn majority_remedy(facts: &Facts, request: &Request) -> String {
     match offline.join(", ") {
         names if offline.contains(name) => format!(
             "bring {names} online\n  only if the loss is permanent, run {}",
-            lost_members::command(&offline)
+            conf_guard::lost_members_command(&offline)
         ),
         names if !offline.is_empty() => format!("bring {names} online first"),
         _ => format!(
             "power \"{name}\" off permanently, and run {}",
-            lost_members::command(std::slice::from_ref(name))
+            conf_guard::lost_members_command(std::slice::from_ref(name))
         ),
     }
 }

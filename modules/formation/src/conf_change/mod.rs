@@ -1,0 +1,5 @@
+//! The steps that every change to the corosync.conf of a running cluster shares.
+
+pub mod conf_guard;
+pub mod delist;
+pub mod reload;
