@@ -6,6 +6,7 @@ mod boundaries;
 mod commands;
 mod conventions;
 mod documents;
+mod imports;
 mod messages;
 mod sources;
 mod templates;
@@ -36,6 +37,7 @@ struct Rule {
 const RULES: &[Rule] = &[
     Rule { name: "only-modules-know-ansible", check: boundaries::only_modules_use_ansible },
     Rule { name: "effects-through-host", check: boundaries::effects_pass_through_host },
+    Rule { name: "imports-run-one-way", check: imports::imports_run_one_way },
     Rule { name: "file-header", check: conventions::file_header },
     Rule { name: "descriptive-names", check: conventions::descriptive_names },
     Rule { name: "no-silenced-lints", check: conventions::no_silenced_lints },
