@@ -107,7 +107,7 @@ pub fn findings(
 mod tests {
     use super::*;
 
-    const MODULE: &str = "modules/machines/src/provision/x.rs";
+    const MODULE: &str = "modules/provisioning/src/provision/x.rs";
 
     fn reported_lines(rule: fn(&[Source]) -> Vec<Finding>, path: &str, text: &str) -> Vec<usize> {
         let sources = [(path, text), ("playbooks/remove.yml", "a: \"{{ pve_remove | default([]) }}\"")]
