@@ -31,6 +31,9 @@
 
 - name: Form the cluster
   ansible.builtin.import_playbook: site.yml
+  vars:
+    # The qdevice playbook repairs or removes the device, and validates the result.
+    __pve_checked_later: "{{ ['qdevice-votes'] if __pve_qdevice_state else [] }}"
   when: not __pve_is_still_debian
 
 - name: Compare the cluster with the inventory

@@ -22,6 +22,8 @@
 
 - name: Join the nodes again
   ansible.builtin.import_playbook: site.yml
+  vars:
+    __pve_is_repair: true
 
 - name: Summarise the rejoin
   hosts: "{{ __pve_group }}"

@@ -46,7 +46,9 @@ __pve_ceph_wanted: >-
   groups[__pve_group] | sddc.pve.collect(hostvars, ['pve_ceph_pools', 'pve_ceph_filesystem', 'pve_ceph_monitors', 'pve_ceph_managers',
   'pve_ceph_metadata_servers']) | length > 0 }}
 __pve_zfs_wanted: "{{ groups.all | sddc.pve.collect(hostvars, ['pve_zfs_disks', 'pve_zfs_pool', 'pve_zfs_storage']) | length > 0 }}"
-__pve_ha_wanted: "{{ groups.all | sddc.pve.collect(hostvars, ['pve_ha_resources', 'pve_ha_rules', 'pve_ha_shutdown_policy']) | length > 0 }}"
+__pve_ha_wanted: >-
+  {{ groups.all | sddc.pve.collect(hostvars, ['pve_ha_resources', 'pve_ha_rules', 'pve_ha_shutdown_policy', 'pve_ha_replicate']) | length > 0
+  or __pve_deployment.has_waiting_node | default(false) }}
 __pve_metrics_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_monitoring_from') | length > 0 }}"
 __pve_access_wanted: "{{ groups.all | sddc.pve.collect(hostvars, 'pve_access_logins') | length > 0 }}"
 __pve_datacenter_wanted: >-

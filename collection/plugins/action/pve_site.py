@@ -211,7 +211,8 @@ class ActionModule(BinaryAction):
         ignored = _ignore.IgnoredChecks(task_vars, self._templar)
         for name, step in (("pve_preflight_ignore", "preflight"), ("pve_probe_ignore", "links")):
             values[name] = [*(values[name] or []), *ignored.select(step)]
-        values["ignored_in_validation"] = ignored.select("validation")
+        checked_later = self._templar.template(task_vars.get("__pve_checked_later", []))
+        values["ignored_in_validation"] = [*ignored.select("validation"), *checked_later]
 
     @staticmethod
     def _misspelt(values: dict[str, Any], task_vars: dict[str, Any]) -> dict[str, str]:

@@ -81,11 +81,13 @@ pub struct Missing {
     pub text: String,
     /// How to provide it.
     pub remedy: String,
+    /// Whether it is a disk that no other node can get without a change to the guest.
+    pub(crate) is_bound_disk: bool,
 }
 
 impl Missing {
     fn new(cause: Cause, text: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { cause, text: text.into(), remedy: remedy.into() }
+        Self { cause, text: text.into(), remedy: remedy.into(), is_bound_disk: false }
     }
 
     fn snippet(volume: &str) -> Self {
@@ -236,6 +238,9 @@ impl NodeCapabilities {
             let detail = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
             Some(Missing::new(cause, format!("{} on {}{detail}", volume.key, volume.storage), remedy))
         };
+        let bound = |cause: Cause, detail: &str, remedy: &str| {
+            missing(cause, detail, remedy).map(|missing| Missing { is_bound_disk: true, ..missing })
+        };
         let is_zfs = self.storages.get(&volume.storage).and_then(Storage::zfs_pool).is_some();
         let Some(is_shared) = self.storages.is_shared(&volume.storage, node) else {
             let remedy = if is_zfs {
@@ -253,18 +258,14 @@ impl NodeCapabilities {
             return None;
         }
         if volume.is_image {
-            return missing(Cause::Storage, "", "eject the image, or move it to shared storage");
+            return bound(Cause::Storage, "", "eject the image, or move it to shared storage");
         }
         // A job copies only the ZFS volumes that its guest owns (PVE/QemuConfig.pm, `get_replicatable_volumes`).
         if !is_zfs {
-            return missing(
-                Cause::Storage,
-                "",
-                "move the disk to shared storage, or to ZFS and replicate it",
-            );
+            return bound(Cause::Storage, "", "move the disk to shared storage, or to ZFS and replicate it");
         }
         if !volume.is_replicated {
-            return missing(
+            return bound(
                 Cause::Replica,
                 "",
                 "remove replicate=0 from the disk, or move it to shared storage",
@@ -272,7 +273,7 @@ impl NodeCapabilities {
         }
         if let Some(owner) = volume.owner.filter(|owner| *owner != guest.vmid) {
             let remedy = "reassign the disk to this guest, or move it to shared storage";
-            return missing(Cause::Replica, &format!("a disk of guest {owner}"), remedy);
+            return bound(Cause::Replica, &format!("a disk of guest {owner}"), remedy);
         }
         if self.has_replica(guest, node) {
             let remedy =

@@ -24,6 +24,8 @@ pub struct Deployment {
     has_cluster: bool,
     /// Whether Ceph is set up in the cluster.
     has_ceph: bool,
+    /// Whether a new node is in HA maintenance mode until it has the disks of the HA guests.
+    has_waiting_node: bool,
     /// Whether the cluster has a quorum device.
     has_qdevice: bool,
     /// Whether the votes call for a quorum device. In check mode, they include those of the nodes that have yet to join.
@@ -50,7 +52,10 @@ pub(crate) fn compare(node: &Node, step: &mut Step<'_>) -> Result<Output, Failur
     let mut deployment = evaluate(&variables.cluster_name, &nodes, &networks, step.check_mode)?;
     let is_member =
         |node: &DesiredNode| node.facts().is_some_and(|facts| facts.state == ClusterState::Member);
-    deployment.has_ceph = nodes.iter().any(is_member) && node.pmxcfs().exists("/etc/pve/ceph.conf")?;
+    if nodes.iter().any(is_member) {
+        deployment.has_ceph = node.pmxcfs().exists("/etc/pve/ceph.conf")?;
+        deployment.has_waiting_node = !ha::awaiting_disks::in_service(node)?.is_empty();
+    }
     Ok(Output { deployment: Some(deployment), ..Output::default() })
 }
 
@@ -75,6 +80,7 @@ fn evaluate(
     Ok(Deployment {
         has_cluster: cluster.is_some(),
         has_ceph: false,
+        has_waiting_node: false,
         has_qdevice: cluster.is_some_and(|cluster| cluster.qdevice),
         needs_qdevice: qdevice::is_useful(&voters),
         joining: joining.iter().map(|node| node.name.clone()).collect(),

@@ -12,7 +12,7 @@
   sddc.pve.pve_cluster_validate:
     cluster_name: "{{ cluster_name }}"
     headline: "{{ __pve_validation_headline | default(omit) }}"
-    ignore: "{{ query('sddc.pve.ignored', 'validation') }}"
+    ignore: "{{ query('sddc.pve.ignored', 'validation') + __pve_checked_later | default([]) }}"
     nodes: "{{ __pve_plan.members }}"
     offline_nodes: "{{ __pve_plan.absent }}"
     skip: "{{ __pve_plan.skipped_validation_checks }}"

@@ -60,10 +60,7 @@
     tasks_from: predict
   vars:
     __pve_change:
-      ha:
-        resources: "{{ pve_ha_resources }}"
-        rules: "{{ pve_ha_rules }}"
-        replication_schedule: "{{ pve_ha_replication_schedule if pve_ha_replicate | bool else none }}"
+      ha: "{{ __pve_ha_check.change }}"
   when: __pve_ha_check.did | length > 0
 
 - name: Report that no guests are specified

@@ -5,7 +5,8 @@
   sddc.pve.pve_protection_info:
     nodes: "{{ __pve_capacities }}"
     change: "{{ __pve_change }}"
-    accept_resets: "{{ 'ha-votes' in query('sddc.pve.ignored', 'ha', pve_ha_ignore | default([])) }}"
+    # A repair only restores the members that the cluster had.
+    accept_resets: "{{ __pve_is_repair | default(false) or 'ha-votes' in query('sddc.pve.ignored', 'ha', pve_ha_ignore | default([])) }}"
   delegate_to: "{{ __pve_staying_member | default(__pve_best_member) }}"
   run_once: true
   register: __pve_predicted

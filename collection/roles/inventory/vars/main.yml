@@ -24,7 +24,8 @@ __pve_hosts: >-
 
 # The hosts that have responded in this play. Hosts that the play targets come first.
 __pve_reachable: >-
-  {{ (ansible_play_hosts + groups[pve_group] | difference(ansible_play_hosts_all)) | sddc.pve.collect(hostvars, '__pve_info.info.node') | list }}
+  {{ (ansible_play_hosts + groups[pve_group] | default([]) | difference(ansible_play_hosts_all))
+  | sddc.pve.collect(hostvars, '__pve_info.info.node') | list }}
 
 # Available after read.yml: all nodes in the form that the modules expect, the inventory host for each node name, the node name for each
 # host, and this node's name.

@@ -2,6 +2,7 @@
 - name: Record the nodes that remain to be removed
   ansible.builtin.set_fact:
     __pve_leave_remaining: "{{ __pve_leave_names }}"
+    __pve_leave_lacks_device: "{{ __pve_leave_plan.adds_device and inventory_hostname in __pve_leave_members }}"
 
 - name: Remove the nodes while HA is disarmed
   block:
@@ -55,7 +56,23 @@
             tasks_from: present
           vars:
             __pve_qdevice_is_step: true
+
+        - name: Record that the cluster has its quorum device
+          ansible.builtin.set_fact:
+            __pve_leave_lacks_device: false
   always:
+    - name: Report that the quorum device is missing
+      sddc.pve.pve_site:
+        step: show_summary
+        summary:
+          modules: [sddc.pve.pve_cluster_member]
+          stopped: true
+          state: the nodes were removed, but the quorum device is missing, so the failure of one node may take down the whole cluster
+          next: Correct the problem reported above, remove the nodes from the inventory, and run sddc.pve.qdevice at once.
+      when:
+        - __pve_leave_lacks_device and inventory_hostname == __pve_leave_member_host
+        - __pve_leave_remaining | length == 0 and not ansible_check_mode
+
     - name: Report where the removal has stopped
       sddc.pve.pve_site:
         step: show_summary

@@ -12,8 +12,8 @@ use formats::capacity::NodeCapacity;
 use formats::facts::{ClusterConfig, ClusterNode, NodeFacts};
 use host::paths::{AWAITING_DISKS, MAINTENANCE};
 use host::{Deadline, FileMode, Node, Progress};
-use tools::ha_manager;
 use tools::lrm::ManagerStatus;
+use tools::{ha_manager, zfs};
 
 use crate::disarm::{self, COMMAND_QUEUE_FILE};
 use crate::eligibility::NodeCapabilities;
@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Keeps HA from using the node that has just joined, if it lacks disks. Returns what the user has to know.
 pub fn after_join(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
     let ha = Config::read(node)?;
-    if ha.resources.is_empty() || !must_wait(&assess(node, &ha)?, name) {
+    if ha.resources.is_empty() || !must_wait(&assess(node, &ha, name)?, name) {
         return Ok(None);
     }
     node.create_private_dir(AWAITING_DISKS)?;
@@ -44,7 +44,7 @@ pub fn after_join(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
     } else if !disarm::is_rearm_pending(node) {
         anyhow::bail!("HA is disarmed, and then accepts no request for maintenance");
     }
-    Ok(Some(format!("HA keeps {name} in maintenance mode until the disks of its guests are there: {REMEDY}")))
+    Ok(Some(format!("{}: {REMEDY}", describe(name))))
 }
 
 /// Requests the maintenance of the nodes that joined while HA was disarmed. Returns a warning for each failure.
@@ -55,11 +55,20 @@ pub(crate) fn after_arming(node: &Node) -> Vec<String> {
     };
     let mut warnings = Vec::new();
     for name in pending {
-        if let Err(error) = request_maintenance(node, &name) {
+        if let Err(error) = request_if_still_needed(node, &name) {
             warnings.push(describe_failure(&name, &error));
         }
     }
     warnings
+}
+
+/// The node may have got disks and guests since it joined, which maintenance mode would move away.
+fn request_if_still_needed(node: &Node, name: &str) -> anyhow::Result<()> {
+    if must_wait(&assess(node, &Config::read(node)?, name)?, name) {
+        request_maintenance(node, name)
+    } else {
+        node.remove(&marker(name)).map(drop)
+    }
 }
 
 /// Describes a failure to keep HA from using a node, with the remedy.
@@ -76,6 +85,22 @@ pub fn nodes(node: &Node, manager: &ManagerStatus) -> anyhow::Result<BTreeSet<St
     Ok(marked.into_iter().filter(|name| manager.is_maintenance_requested(name)).collect())
 }
 
+/// Returns those of [`nodes`] that are otherwise in service, and so are expected to run and to vote.
+pub fn in_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+    let mut names = BTreeSet::new();
+    for name in nodes(node, &ManagerStatus::read(node)?)? {
+        if !node.pmxcfs().exists(&format!("{MAINTENANCE}/{name}.json"))? {
+            names.insert(name);
+        }
+    }
+    Ok(names)
+}
+
+/// Says why HA does not use these nodes, without the remedy.
+pub fn describe(names: &str) -> String {
+    format!("HA keeps {names} in maintenance mode until the disks of its guests are there")
+}
+
 /// Returns whether HA could send one of the guests to this node without its disks. Maintenance mode would move the node's
 /// own guests away, so a node that has any never waits.
 pub(crate) fn must_wait(guests: &[HaGuest], name: &str) -> bool {
@@ -90,19 +115,13 @@ pub(crate) fn ready(
     capacities: &BTreeMap<String, NodeCapacity>,
     change: HaChange,
 ) -> anyhow::Result<Vec<String>> {
-    let waiting = nodes(node, &ManagerStatus::read(node)?)?;
+    let waiting = in_service(node)?;
     if waiting.is_empty() {
         return Ok(Vec::new());
     }
     let change = Change { ha: Some(change), ..Change::default() };
     let cluster = Cluster::after(node, facts, capacities.clone(), &change)?;
-    let mut ready = Vec::new();
-    for name in waiting {
-        if cluster.has_disks(&name) && !node.pmxcfs().exists(&format!("{MAINTENANCE}/{name}.json"))? {
-            ready.push(name);
-        }
-    }
-    Ok(ready)
+    Ok(waiting.into_iter().filter(|name| cluster.has_disks(name)).collect())
 }
 
 /// Ends the maintenance of a node that has got its disks.
@@ -138,14 +157,22 @@ fn pending(node: &Node) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Finds out from the configuration alone what each guest lacks.
-fn assess(node: &Node, ha: &Config) -> anyhow::Result<Vec<HaGuest>> {
+/// Finds out what each guest lacks, from the configuration and the datasets of the new node `name`.
+fn assess(node: &Node, ha: &Config, name: &str) -> anyhow::Result<Vec<HaGuest>> {
     let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
     let members =
         conf.nodes().into_iter().map(|member| ClusterNode { name: member.name, ..Default::default() });
     let cluster = ClusterConfig { nodes: members.collect(), ..ClusterConfig::default() };
     let resources = recoverable::resources(node, &cluster, ha)?;
-    Ok(recovery::assess(&resources, &ha.placement(), NodeCapabilities::read(node, BTreeMap::new())?, &[]))
+    let mut capabilities = NodeCapabilities::read(node, BTreeMap::new())?;
+    // A reinstalled node is still the target of its jobs, but may have lost its pools.
+    if capabilities.jobs.iter().any(|job| job.target == name) {
+        let datasets = zfs::list(node, name, &capabilities.storages)?;
+        capabilities
+            .jobs
+            .retain(|job| job.target != name || zfs::replicas_of(&datasets, job.vmid).next().is_some());
+    }
+    Ok(recovery::assess(&resources, &ha.placement(), capabilities, &[]))
 }
 
 fn request_maintenance(node: &Node, name: &str) -> anyhow::Result<()> {

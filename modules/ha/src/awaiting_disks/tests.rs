@@ -118,3 +118,33 @@ fn node_is_released_once_it_has_storage_and_job_unless_the_administrator_keeps_i
     assert!(!ManagerStatus::read(&fake.node()).unwrap().is_maintenance_requested("pve3"));
     assert!(!fake.path(&marker("pve3")).exists());
 }
+
+#[test]
+fn guest_that_cannot_start_on_any_other_node_is_not_waited_for() {
+    for disk in ["ide2: local:iso/a.iso,media=cdrom", "scsi1: tank:vm-100-disk-1,replicate=0"] {
+        let fake = joined("pve1", "tank", 0);
+        fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n\ndir: local\n\tpath /a\n");
+        fake.machine().put_guest(100, "qemu", "pve1", &format!("scsi0: tank:vm-100-disk-0\n{disk}\n"));
+        assert_eq!(after_join(&fake.node(), "pve3").unwrap(), None, "{disk}");
+    }
+}
+
+#[test]
+fn reinstalled_node_waits_if_it_has_lost_its_replicas() {
+    for (datasets, must_wait) in [("replicated", false), ("healthy", true)] {
+        let fake = joined("pve1", "tank", 0);
+        fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n");
+        fake.write("/etc/pve/replication.cfg", "local: 100-0\n\ttarget pve3\n");
+        fake::zfs::replay_datasets(&fake, &[("pve3", datasets)]);
+        assert_eq!(after_join(&fake.node(), "pve3").unwrap().is_some(), must_wait, "{datasets}");
+    }
+}
+
+#[test]
+fn postponed_request_is_dropped_if_the_node_has_got_guests() {
+    let fake = joined("pve3", "tank", 0);
+    fake.write(&marker("pve3"), "");
+    assert_eq!(after_arming(&fake.node()), [""; 0]);
+    assert!(!ManagerStatus::read(&fake.node()).unwrap().is_maintenance_requested("pve3"));
+    assert!(!fake.path(&marker("pve3")).exists());
+}

@@ -129,14 +129,13 @@ impl Cluster {
         manager: &ManagerStatus,
         change: &Change,
     ) -> anyhow::Result<()> {
-        let stays = |name: &String| {
-            manager.is_maintenance_requested(name) && !change.ending_maintenance.contains(name)
-        };
+        let awaiting_disks = awaiting_disks::nodes(node, manager)?;
+        let ends = |name: &String| change.ending_maintenance.contains(name) && !awaiting_disks.contains(name);
+        let stays = |name: &String| manager.is_maintenance_requested(name) && !ends(name);
         let names = self.votes.online().map(str::to_owned);
         self.in_maintenance =
             names.filter(|name| stays(name) || change.entering_maintenance.contains(name)).collect();
-        self.awaiting_disks = awaiting_disks::nodes(node, manager)?;
-        self.awaiting_disks.retain(|name| self.in_maintenance.contains(name));
+        self.awaiting_disks = &awaiting_disks & &self.in_maintenance;
         Ok(())
     }
 

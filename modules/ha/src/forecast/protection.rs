@@ -6,6 +6,7 @@ use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 use super::{Cause, Forecast, Obstacle, Outcome, text};
+use crate::awaiting_disks;
 
 /// The risk that the failure of a node makes HA reset others.
 const RESET: &str = "reset";
@@ -54,7 +55,7 @@ impl Forecast {
         let remedy = reported.first().map(|found| found.obstacle.remedy.as_str());
         let mut advice: Vec<String> =
             remedy.iter().map(|remedy| format!("For protection, {remedy}.")).collect();
-        if remedy != Some(crate::awaiting_disks::REMEDY) {
+        if remedy != Some(awaiting_disks::REMEDY) {
             advice.extend(self.describe_awaiting_disks());
         }
         Protection {
@@ -74,13 +75,9 @@ impl Forecast {
 
     /// Names the new nodes that HA may not use yet, with the next step.
     pub(super) fn describe_awaiting_disks(&self) -> Option<String> {
-        (!self.awaiting_disks.is_empty()).then(|| {
-            format!(
-                "HA keeps {} in maintenance mode until the disks of its guests are there: {}.",
-                text::list(&self.awaiting_disks),
-                crate::awaiting_disks::REMEDY
-            )
-        })
+        let names = text::list(&self.awaiting_disks);
+        (!self.awaiting_disks.is_empty())
+            .then(|| format!("{}: {}.", awaiting_disks::describe(&names), awaiting_disks::REMEDY))
     }
 
     /// Lists the obstacles that matter for a comparison. Resources are frozen for a moment after many changes. Of a

@@ -158,7 +158,8 @@ impl HaGuest {
         let lacks_disks = |target: &Target| {
             target.missing.iter().any(|missing| matches!(missing.cause, Cause::Storage | Cause::Replica))
         };
-        self.targets.get(name).is_some_and(lacks_disks)
+        let can_get_them = |target: &&Target| target.missing.iter().all(|missing| !missing.is_bound_disk);
+        self.targets.get(name).filter(can_get_them).is_some_and(lacks_disks)
             && (self.is_replicable || !self.targets.values().all(lacks_disks))
     }
 

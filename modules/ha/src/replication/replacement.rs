@@ -153,9 +153,11 @@ impl Replacer<'_> {
         // The snapshots of a removed job may be all that the other copies have in common, until their own jobs have run.
         let mut remaining_copies = usize::from(!is_moving);
         for job in enabled.iter().filter(|job| !leaving.contains(&job.target)) {
-            remaining_copies += 1;
             if online.contains(&job.target) {
                 self.planner.add_existing_job(&guest, (*job).clone(), &disks)?;
+                remaining_copies += 1;
+            } else if self.planner.state(&owner, job)?.last_sync > 0 {
+                remaining_copies += 1;
             }
         }
         let mut lost_on = Vec::new();

@@ -60,11 +60,8 @@ pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
     let offset = time_sync::query(node, COMMAND_TIMEOUT).ok().flatten().and_then(|sync| sync.offset);
     // If the maintenance state is unavailable, all nodes count as in service. An unnecessary alert is better than a
     // missed one.
-    let out_of_service = if inspection.facts.pmxcfs.mounted {
-        maintenance_record::out_of_service(node)
-    } else {
-        Ok(BTreeSet::new())
-    };
+    let out_of_service =
+        if inspection.facts.pmxcfs.mounted { nodes_out_of_service(node) } else { Ok(BTreeSet::new()) };
     let out_of_service = out_of_service.unwrap_or_else(|error| {
         eprintln!("{error:#}");
         BTreeSet::new()
@@ -79,6 +76,11 @@ pub fn write(node: &Node, ignore: &str) -> anyhow::Result<()> {
         + &metrics::render_accepted_absences(&inspection.facts, &expected.ignore)
         + &metrics::render_suspended_pools(zpool::suspended(node)?);
     node.write(METRICS_FILE, metrics.as_bytes(), FileMode::Public).map(drop)
+}
+
+/// Returns the nodes for which alerts are silenced. A new node that only waits for disks is not among them.
+pub(crate) fn nodes_out_of_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
+    Ok(&maintenance_record::out_of_service(node)? - &ha::awaiting_disks::in_service(node)?)
 }
 
 /// Returns the reasons why a cluster with HA would not survive the loss of this node.

@@ -12,7 +12,6 @@ use host::Node;
 use observe::replicas;
 use operation::{hold, maintenance_record};
 use tools::guests::{self, Kind};
-use tools::lrm::ManagerStatus;
 
 use crate::ignoring::NODE_OFF;
 
@@ -62,13 +61,10 @@ fn no_maintenance(&Subject { node, cluster, .. }: &Subject<'_>) -> anyhow::Resul
     if names.is_empty() {
         return Finding::passed("all nodes are in service");
     }
-    let awaiting_disks = awaiting_disks::nodes(node, &ManagerStatus::read(node)?)?;
+    let awaiting_disks = awaiting_disks::in_service(node)?;
     let Some(first) = names.difference(&awaiting_disks).next() else {
         let names: Vec<String> = names.into_iter().collect();
-        let problem = format!(
-            "HA keeps {} in maintenance mode until the disks of its guests are there",
-            names.join(", ")
-        );
+        let problem = awaiting_disks::describe(&names.join(", "));
         return Finding::failed_due_to(problem, awaiting_disks::REMEDY.to_owned(), names);
     };
     let describe = |name: &String| {
@@ -214,6 +210,16 @@ mod tests {
         assert_eq!(warnings(&fake, &["node-off:pve3".to_owned()]), [""; 0]);
         fake.write("/etc/pve/ha/manager_status", r#"{"node_status": {"pve3": "maintenance"}}"#);
         assert_eq!(warnings(&fake, &[]), ["pve3 is in maintenance"]);
+    }
+
+    #[test]
+    fn node_that_waits_for_disks_is_reported_but_silences_no_alert() {
+        let fake = member("");
+        fake.write("/etc/pve/ha/manager_status", r#"{"node_request": {"pve2": {"maintenance": 1}}}"#);
+        assert_eq!(crate::monitor::nodes_out_of_service(&fake.node()).unwrap(), ["pve2".to_owned()].into());
+        fake.write(&format!("{}/pve2", host::paths::AWAITING_DISKS), "requested\n");
+        assert_eq!(warnings(&fake, &[]), [awaiting_disks::describe("pve2")]);
+        assert_eq!(crate::monitor::nodes_out_of_service(&fake.node()).unwrap(), BTreeSet::new());
     }
 
     #[test]

@@ -6,7 +6,7 @@ use formats::corosync_conf::{LOCAL_CONF, SHARED_CONF};
 use formats::etc_pve::Subject;
 use formats::storages::Server;
 use formats::{dates, hosts_file};
-use ha::disarm;
+use ha::{awaiting_disks, disarm};
 use host::Node;
 use host::paths::MAINTENANCE;
 use operation::Operation;
@@ -117,7 +117,9 @@ fn cluster_problems(node: &Node, Rename { from, to, .. }: &Rename) -> anyhow::Re
             directory::path_of(to)
         ));
     }
-    if manager.has_node_in_maintenance() || !node.pmxcfs().list(MAINTENANCE)?.is_empty() {
+    if let Some(name) = awaiting_disks::in_service(node)?.first() {
+        problems.push(format!("{}: {}", awaiting_disks::describe(name), awaiting_disks::REMEDY));
+    } else if manager.has_node_in_maintenance() || !node.pmxcfs().list(MAINTENANCE)?.is_empty() {
         problems.push("a node is in maintenance, and its guests' places are recorded by name: end the maintenance first".to_owned());
     }
     if manager.is_frozen() || disarm::is_rearm_pending(node) {

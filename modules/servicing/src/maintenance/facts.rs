@@ -55,6 +55,8 @@ pub struct Facts {
     pub in_maintenance: Vec<String>,
     /// Nodes that are out of service and may be powered off.
     pub out_of_service: Vec<String>,
+    /// Those of them that are new, and only lack the disks of the HA guests.
+    pub awaiting_disks: BTreeSet<String>,
     /// HA status, if HA is in use.
     pub ha: Option<Status>,
     /// HA rules.

@@ -27,6 +27,11 @@ pub fn stays_in_maintenance(node: &Node, name: &str) -> anyhow::Result<bool> {
     })
 }
 
+/// Returns whether a new node is in HA maintenance mode for lack of disks, which only `pve_ha` ends.
+pub(super) fn is_awaiting_disks(node: &Node, name: &str) -> anyhow::Result<bool> {
+    Ok(ha::awaiting_disks::nodes(node, &lrm::ManagerStatus::read(node)?)?.contains(name))
+}
+
 /// Returns whether an earlier run has left a node out of service, or has not migrated all of its guests back.
 pub fn is_interrupted(node: &Node, name: &str) -> anyhow::Result<bool> {
     Ok(Record::load_for(node, name, true)?.is_some())
@@ -101,6 +106,7 @@ pub fn gather_facts(node: &Node, nodes: &[DesiredNode], action: &Action) -> anyh
             .chain(maintenance_record::awaiting_guests(node)?)
             .collect(),
         out_of_service: out_of_service(node)?.into_iter().collect(),
+        awaiting_disks: ha::awaiting_disks::in_service(node)?,
         ha: if has_ha(node)? { Some(ha_manager::status(node, TOOL_TIMEOUT)?) } else { None },
         rules: ha_config.placement(),
         has_ha_groups: !ha_config.groups.is_empty(),
@@ -127,7 +133,10 @@ pub fn is_done(node: &Node, request: &Request, facts: &Facts) -> anyhow::Result<
             is_recorded && is_empty && (facts.ha.is_none() || is_in_ha_maintenance)
         }
         Action::Return { .. } if request.is_temporary => !is_interrupted(node, &facts.own_name)?,
-        Action::Return { .. } => Record::load(node, &facts.own_name)?.is_none() && !is_in_ha_maintenance,
+        Action::Return { .. } => {
+            Record::load(node, &facts.own_name)?.is_none()
+                && (!is_in_ha_maintenance || is_awaiting_disks(node, &facts.own_name)?)
+        }
         Action::MigrateBack { to } => guests_migrated_from(node, to, request)?.is_empty(),
     })
 }

@@ -97,7 +97,13 @@ fn excluded_targets(
     let suitable = excluded.filter(|name| {
         target_nodes(candidate, rules, request, &[other_nodes, &[name.as_str()]].concat(), budget).is_ok()
     });
-    let describe = |name| {
+    let describe = |name: &String| {
+        if facts.awaiting_disks.contains(name) {
+            return format!(
+                "it could migrate to {name} once HA may use that node: {}",
+                ha::awaiting_disks::REMEDY
+            );
+        }
         format!(
             "it could migrate if {name} were in service: run sddc.pve.maintenance -e pve_maintenance={name} -e \
              pve_maintenance_state=absent"

@@ -1,6 +1,7 @@
 //! Returns a node to service and migrates its guests back to it.
 
 use anyhow::{Context, bail, ensure};
+use ha::awaiting_disks;
 use observe::membership_state::MembershipState;
 use operation::Run;
 use operation::journal::unix_seconds;
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 use tools::guests::Kind;
 use tools::{ceph, ha_manager};
 
-use super::inspect::{guests_migrated_from, has_ha, split_by_ha};
+use super::inspect::{guests_migrated_from, has_ha, is_awaiting_disks, split_by_ha};
 use super::migration::migrate;
 use super::power::{is_running, shut_down_all, start_all};
 use super::{MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT, ha_return};
@@ -69,7 +70,9 @@ pub(super) fn return_to_service(
     let mut failed = start_all(run, own_name, &unmanaged)?;
     // If the node is already back in service, any maintenance mode is the administrator's.
     let keeps_ha_maintenance = request.is_temporary && (record.keeps_ha_maintenance || record.is_in_service);
-    if !keeps_ha_maintenance && has_ha(run.node)? {
+    if is_awaiting_disks(run.node, own_name)? {
+        run.warn(format!("{}: {}", awaiting_disks::describe(own_name), awaiting_disks::REMEDY));
+    } else if !keeps_ha_maintenance && has_ha(run.node)? {
         run.step("give the node back to high availability", |run| {
             if with_guests && waits_for_ha {
                 ha_return::prepare(run, own_name, &mut record)?;

@@ -107,8 +107,23 @@ fn check_and_apply(
     };
     let outcome = Outcome::new(!changes.is_empty(), msg);
     let outcome = diffs(&current, &plan.after).into_iter().fold(outcome, Outcome::diff);
-    let (did, extends) = (Some(changes), Some(plan.extends_ha()));
-    Ok(outcome.returning(Output { did, extends, checks, refusals, data_loss, resume: None }))
+    Ok(outcome.returning(Output {
+        did: Some(changes),
+        extends: Some(plan.extends_ha()),
+        checks,
+        refusals,
+        data_loss,
+        change: Some(requested_change(args)),
+        resume: None,
+    }))
+}
+
+fn requested_change(args: &Args) -> HaChange {
+    HaChange {
+        resources: args.resources.clone(),
+        rules: args.rules.clone(),
+        replication_schedule: args.replicate.then(|| args.replication_schedule.clone()),
+    }
 }
 
 fn ha_changes(plan: &Plan) -> Vec<String> {
@@ -299,12 +314,7 @@ fn assess(node: &Node, args: &Args, plan: &Plan) -> anyhow::Result<Assessment> {
     };
     let (mut capacities, new_jobs) = (eligibility::capacities(&args.nodes), replication.new_jobs());
     replication.update(node, &mut capacities)?;
-    let change = HaChange {
-        resources: args.resources.clone(),
-        rules: args.rules.clone(),
-        replication_schedule: args.replicate.then(|| args.replication_schedule.clone()),
-    };
-    let ready_nodes = awaiting_disks::ready(node, &facts, &capacities, change)?;
+    let ready_nodes = awaiting_disks::ready(node, &facts, &capacities, requested_change(args))?;
     let subject = Subject {
         node,
         facts: &facts,

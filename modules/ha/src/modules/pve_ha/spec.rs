@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::first_copy::Waiting;
+use crate::forecast::HaChange;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]
@@ -104,6 +105,9 @@ pub struct Output {
     #[result(returned = "if an HA guest is replicated", version_added = "1.3.0")]
     #[result(sample = "a failover can lose 15 minutes of data, plus the duration of one replication run")]
     pub data_loss: Option<String>,
+    /// The validated request, for the forecast.
+    #[result(internal, kind = Dict, returned = "success")]
+    pub change: Option<HaChange>,
     /// The value of O(resume) for the next call.
     #[result(internal, kind = Dict, returned = "in an interim result")]
     pub resume: Option<Resume>,

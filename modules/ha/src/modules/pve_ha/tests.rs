@@ -115,6 +115,16 @@ fn resources_rules_and_policy_are_applied_once() {
 }
 
 #[test]
+fn change_for_the_forecast_has_the_converted_options() {
+    let (fake, _) = member();
+    let rule = json!({"name": "near", "resources": "vm:100", "nodes": "pve1:2,pve2", "strict": "yes"});
+    let result =
+        call(&fake, json!({"cluster_name": "oracle", "resources": "vm:100,ct:101", "rules": [rule]}));
+    let change: HaChange = serde_json::from_value(result["change"].clone()).unwrap();
+    assert_eq!((change.resources.len(), change.rules.len()), (2, 1));
+}
+
+#[test]
 fn plan_that_would_not_work_is_refused_without_changes() {
     let cases: [(&str, Value, &str); 4] = [
         ("resources", json!(["vm:100", "vm:777"]), "[ERROR ha-rules] guest vm:777 does not exist"),

@@ -249,3 +249,14 @@ fn next_run_reaches_the_same_result_after_a_kill_at_any_command() {
         );
     }
 }
+
+#[test]
+fn new_node_that_waits_for_disks_stays_in_ha_maintenance_mode() {
+    let fake = member();
+    assert_eq!(call(&fake, args("present"))["changed"], true);
+    fake.write(&format!("{}/pve3", host::paths::AWAITING_DISKS), "requested\n");
+    fake.write("/etc/pve/ha/manager_status", r#"{"node_request": {"pve3": {"maintenance": 1}}}"#);
+    let result = call(&fake, args("absent"));
+    assert!(result["warnings"].to_string().contains("run sddc.pve.ha"), "{result:?}");
+    assert_eq!(fake.machine().guests.maintenance, ["pve3"]);
+}

@@ -310,3 +310,13 @@ fn a_backup_job_that_would_lose_its_guests_is_refused() {
     );
     assert_eq!(call(&fake, "plan", json!({"guests": [100], "ignore": ["backup-job"]}))["changed"], true);
 }
+
+#[test]
+fn a_job_to_an_offline_node_counts_as_a_replica_only_if_it_has_run() {
+    let fake = replicated("pve1", "pve3", "healthy");
+    fake.write(JOBS, "local: 100-0\n\ttarget pve3\n\nlocal: 100-1\n\ttarget pve2\n");
+    fake.machine().online = Some(["pve1".to_owned()].into());
+    assert_eq!(call(&fake, "plan", json!({}))["changed"], true);
+    set_state(&fake, r#"{"fail_count":1,"last_try":7}"#);
+    assert!(refusal(&fake, json!({})).contains("VM 100 has no replica without its copy on pve3"));
+}
