@@ -123,6 +123,7 @@
           imports: [provision, cluster_admin, site, qdevice, ceph, zfs, ha, monitoring, datacenter, access, check]
           results_from: [__pve_script_recorded]
           results_are: the post-install script
+          is_partial: "{{ not __pve_has_cluster or __pve_ha_wanted and __pve_ha_must_wait }}"
           differences: "{{ __pve_differences }}"
           fails_on_drift: "{{ __pve_fails_on_drift }}"
       run_once: true

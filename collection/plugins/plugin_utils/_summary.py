@@ -191,7 +191,7 @@ def summarise(options: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any
 
     headline = f"Summary of sddc.pve.{playbook}: {outcome}."
     protection = next((report.protection for report in reversed(reports) if report.protection), {})
-    if options.get("stopped") or failed:
+    if options.get("stopped") or options.get("is_partial") or failed:
         # The last forecast may be that of a change that was not finished.
         protection = {}
     steps = [protection.get("advice"), advice]

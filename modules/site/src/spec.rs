@@ -66,6 +66,7 @@ pub(crate) struct Args {
     /// C(changes) lists further changes, and may contain empty texts. C(state) replaces the modules' description of
     /// the resulting state. C(next) and C(next_after_check) are the next step after a real run and after check mode.
     /// C(stopped) is set by a role whose rolling step has failed, because the playbook's own summary does not run then.
+    /// C(is_partial) is set by a preview that lacks its later parts, and so cannot say what stays unprotected.
     ///
     /// C(differences) lists what the playbook leaves to other playbooks. With C(fails_on_drift), the predicted changes
     /// are listed too, and the step fails if there are any of either.

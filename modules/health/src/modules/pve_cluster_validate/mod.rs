@@ -99,6 +99,8 @@ fn validate(node: &Node, args: &Args, expected: &Expected, steps: &mut Steps) ->
         validate::add_backups(node, expected, inspection);
         validate::add_replication(node, expected, inspection);
         validate::add_reminders(node, expected, inspection);
+    }
+    if args.check_backups || args.check_storages {
         validate::add_capacity(node, inspection, QUERY_TIMEOUT);
     }
     inspection.accept_findings(expected);
