@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn node_that_waits_for_disks_is_reported_but_silences_no_alert() {
         let fake = member("");
-        fake.write("/etc/pve/ha/manager_status", r#"{"node_request": {"pve2": {"maintenance": 1}}}"#);
+        fake.write("/etc/pve/ha/manager_status", r#"{"node_status": {"pve2": "maintenance"}}"#);
         assert_eq!(crate::monitor::nodes_out_of_service(&fake.node()).unwrap(), ["pve2".to_owned()].into());
         fake.write(&format!("{}/pve2", host::paths::AWAITING_DISKS), "requested\n");
         assert_eq!(warnings(&fake, &[]), [awaiting_disks::describe("pve2")]);

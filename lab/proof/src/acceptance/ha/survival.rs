@@ -247,7 +247,8 @@ impl<'a> Story<'a> {
         let path = |extension: &str| ctx.dir().join(format!("{}-forecast.{extension}", self.label));
         let views = "{{ ansible_play_hosts | map('extract', hostvars, ['validation', 'view']) | list }}";
         let tasks = json!([
-            {"sddc.pve.pve_cluster_validate": {"cluster_name": "story", "timeout": 300}, "register": "validation"},
+            {"sddc.pve.pve_cluster_validate": {"cluster_name": "story", "check_storages": true, "timeout": 300},
+                "register": "validation"},
             {"sddc.pve.pve_cluster_validate": {"cluster_name": "story", "views": views, "forecast": true},
                 "run_once": true, "register": "compared"},
             {"ansible.builtin.copy": {"content": "{{ compared.forecast | to_json }}", "dest": path("json")},

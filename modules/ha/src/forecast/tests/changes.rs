@@ -132,7 +132,7 @@ fn new_node_without_disks_waits_and_lowers_nothing() {
 }
 
 #[test]
-fn waiting_node_protects_once_it_has_a_replica_and_endangers_if_it_is_released_without() {
+fn waiting_node_protects_once_it_has_a_replica_and_is_not_released_without() {
     let fake = member(&[1, 1, 1]);
     fake.write("/etc/pve/storage.cfg", "zfspool: tank\n\tpool tank\n");
     add_resources(&fake, &[(100, "pve1", "scsi0: tank:vm-100-disk-0\n")]);
@@ -151,7 +151,7 @@ fn waiting_node_protects_once_it_has_a_replica_and_endangers_if_it_is_released_w
     assert_eq!((&replicated["unprotected"], &replicated["advice"]), (&json!([]), &json!("")));
 
     let released = after(&fake, &json!({"ending_maintenance": ["pve3"]}));
-    assert!(released["unprotected"][0].as_str().unwrap().contains("HA may choose pve3"), "{released}");
+    assert!(released["unprotected"][0].as_str().unwrap().contains("HA may not use pve3"), "{released}");
 }
 
 #[test]

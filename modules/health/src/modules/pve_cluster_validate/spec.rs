@@ -184,6 +184,7 @@ const EXAMPLES: &str = r#"- name: Check the cluster that this node is in
   sddc.pve.pve_cluster_validate:
     cluster_name: prod
     nodes: "{{ groups.proxmox_nodes }}"
+    check_storages: true
   register: validation
 
 - name: Compare the views of all members
