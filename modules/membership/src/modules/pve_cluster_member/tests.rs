@@ -480,10 +480,8 @@ fn a_member_with_an_unknown_major_release_admits_no_node() {
     assert_eq!(conf(&fake).nodes().len(), 1);
 }
 
-/// Returns a standalone node with an address in each of two networks.
-fn node_on_two_networks(number: u8) -> Fake {
-    let fake = fresh_node(&format!("pve{number}"), &format!("10.88.0.1{number}"));
-    let address = Address { address: format!("10.89.0.1{number}"), ..fake.machine().addresses[0].clone() };
+fn with_address(fake: Fake, address: &str) -> Fake {
+    let address = Address { address: address.into(), ..fake.machine().addresses[0].clone() };
     fake.machine().addresses.push(address);
     fake
 }
@@ -494,7 +492,7 @@ fn two_links(first: &str, second: &str) -> Value {
 
 #[test]
 fn member_refuses_crossed_links_and_chooses_those_of_a_join_request() {
-    let member = node_on_two_networks(1);
+    let member = with_address(fresh_node("pve1", "10.88.0.11"), "10.89.0.11");
     let args = json!({"cluster_name": "oracle", "links": two_links("10.89.0.11", "10.88.0.11")});
     run_module(pve_cluster_create::run, &member.node(), &invocation(&pve_cluster_create::MODULE, args))
         .unwrap();
@@ -507,7 +505,7 @@ fn member_refuses_crossed_links_and_chooses_those_of_a_join_request() {
     );
     assert_eq!(conf(&member).node("pve2"), None);
 
-    let joiner = node_on_two_networks(2);
+    let joiner = with_address(fake::fixtures::joiner(), "10.89.0.12");
     let join = |args| {
         fields(run_module(
             pve_cluster_join::run,
