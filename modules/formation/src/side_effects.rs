@@ -55,7 +55,8 @@ pub(super) fn restore_root_login_setting(run: &mut Run<'_>) -> anyhow::Result<()
     else {
         return Ok(());
     };
-    let (before, current) = (String::from_utf8_lossy(&before), String::from_utf8_lossy(&current));
+    let before = String::from_utf8_lossy(&before);
+    let current = String::from_utf8_lossy(&current);
     let other_lines = |text: &str| {
         let others = text.lines().filter(|line| !line.trim().is_empty() && !line.contains(SETTING));
         others.map(str::to_owned).collect::<Vec<_>>()

@@ -55,7 +55,8 @@ pub fn respond_to_admin_request(node: &Node, request: &str) -> Reply {
     parse_and_handle(request, &|request| {
         names::ensure_root(node)?;
         let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
-        let (actual_name, requested_name) = (conf.cluster_name().unwrap_or_default(), &request.cluster_name);
+        let actual_name = conf.cluster_name().unwrap_or_default();
+        let requested_name = &request.cluster_name;
         ensure!(
             actual_name == requested_name,
             "this member is in cluster {actual_name:?}, not {requested_name:?}"
@@ -236,7 +237,8 @@ fn ensure_token_applies(node: &Node, token: &RegisteredToken, request: &PeerRequ
 }
 
 pub(super) fn ensure_not_expired(node: &Node, token: &RegisteredToken) -> anyhow::Result<()> {
-    let (id, expiry) = (&token.id, audit::format_utc(token.expires));
+    let id = &token.id;
+    let expiry = audit::format_utc(token.expires);
     ensure!(unix_time(node) < token.expires, "token {id} expired at {expiry}: issue another token");
     Ok(())
 }

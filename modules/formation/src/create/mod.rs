@@ -79,7 +79,8 @@ impl Request {
 /// syntax.
 pub fn name_problem(name: &str) -> Option<String> {
     let is_allowed_char = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-    let (first, last) = (name.bytes().next(), name.bytes().next_back());
+    let first = name.bytes().next();
+    let last = name.bytes().next_back();
     let is_alphanumeric = |byte: Option<u8>| byte.is_some_and(|byte| byte.is_ascii_alphanumeric());
     let problem = match name.len() {
         0 => "it is empty".to_owned(),

@@ -137,7 +137,9 @@ impl<'a> PendingRequest<'a> {
     /// Tries each member once, stopping at the first that accepts the request. A pending result carries the reason
     /// given by the first busy member.
     pub fn try_members(&mut self, deadline: Deadline) -> anyhow::Result<Progress<Reply>> {
-        let (mut reasons, mut links, mut busy_reason) = (Vec::new(), BTreeMap::new(), None);
+        let mut reasons = Vec::new();
+        let mut links = BTreeMap::new();
+        let mut busy_reason = None;
         for member in &self.access.members {
             let request_json =
                 serde_json::to_string(&self.request).context("cannot serialise the request")?;

@@ -31,7 +31,8 @@ fn scan(node: &Node, member: &Member) -> anyhow::Result<String> {
     for pin in &member.pins {
         let Pin::Fingerprint(family, _) = pin else { continue };
         let port = member.port.unwrap_or(22).to_string();
-        let (timeout, address) = (SCAN_TIMEOUT_SECS.to_string(), member.address.to_string());
+        let timeout = SCAN_TIMEOUT_SECS.to_string();
+        let address = member.address.to_string();
         let args = ["-T", &timeout, "-p", &port, "-t", family.as_str(), &address];
         let output = node.run(&Cmd::new("ssh-keyscan", args, Duration::from_secs(SCAN_TIMEOUT_SECS + 5)))?;
         // `<host> <algorithm> <base64>`

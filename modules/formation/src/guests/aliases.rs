@@ -53,7 +53,8 @@ pub(super) fn warning(
         .filter_map(|other| Some((other, same_location(own, other, import)?)))
         .min_by_key(|(_, doubt)| doubt.is_some())?;
 
-    let (id, other_id) = (&own.id, &other.id);
+    let id = &own.id;
+    let other_id = &other.id;
     let has_disks =
         [VM_DISK, VM_STATE, CONTAINER_VOLUME].iter().any(|content| required.contents.contains(*content));
     let risk = if has_disks {
@@ -107,7 +108,9 @@ fn merge_steps(
     other: &Storage,
     required: &RequiredStorage,
 ) -> Vec<String> {
-    let (id, other_id, mut steps) = (&own.id, &other.id, Vec::new());
+    let id = &own.id;
+    let other_id = &other.id;
+    let mut steps = Vec::new();
     let extended = storages::extended(other, own, &import.node, &required.contents);
     let changed_option = |key: &str| {
         let value = extended.value(key).filter(|value| Some(*value) != other.value(key))?;

@@ -79,8 +79,8 @@ impl ClusterResources {
     /// Adds a node's import to the resources, skipping anything that conflicts or is already present.
     pub fn add(&mut self, import: &GuestImport) -> Assessment {
         let name = &import.node;
-        let (mut conflicts, mut warnings) =
-            (import.problems.clone(), Vec::from_iter(import.warnings.clone()));
+        let mut conflicts = import.problems.clone();
+        let mut warnings = Vec::from_iter(import.warnings.clone());
         for vmid in import.guests.keys() {
             let id_policy = self.id_policy.as_ref().filter(|_| !self.guests.contains_key(vmid));
             conflicts.extend(id_policy.and_then(|policy| policy.conflict(*vmid)));
@@ -151,7 +151,8 @@ impl ClusterResources {
 /// Returns the settings that refer to a guest ID but are stored outside the guest's configuration, as pairs of ID and
 /// description: first those that exist only for that guest, and then those that list it.
 fn guest_settings(node: &Node) -> anyhow::Result<[Vec<(String, String)>; 2]> {
-    let (mut own, mut listing) = (Vec::new(), Vec::new());
+    let mut own = Vec::new();
+    let mut listing = Vec::new();
     // `jobs` determines what the cluster's backup jobs mean for the guests.
     for path in observe::etc_pve::files(node)?.iter().filter(|path| ![JOBS, CRON].contains(&path.as_str())) {
         let owner = etc_pve::owner(path, Subject::Guest)

@@ -59,7 +59,8 @@ pub(super) fn is_enabled(file: &str) -> bool {
 
 /// Groups the lines of a file by section heading, in lower case and without comments.
 fn sections(file: &str) -> BTreeMap<String, Vec<String>> {
-    let (mut by_heading, mut heading) = (BTreeMap::<String, Vec<String>>::new(), String::new());
+    let mut by_heading = BTreeMap::<String, Vec<String>>::new();
+    let mut heading = String::new();
     for line in file.lines() {
         let words = line.split('#').next().unwrap_or_default().split_whitespace();
         let line = words.collect::<Vec<_>>().join(" ").to_lowercase();
@@ -127,7 +128,8 @@ fn canonical(rule: &str) -> String {
 /// is then omitted.
 fn references_in(heading: &str, line: &str, own_objects: &Definitions) -> Vec<String> {
     let words: Vec<_> = line.split_whitespace().collect();
-    let (mut names, mut addresses) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut addresses = Vec::new();
     if heading.starts_with("ipset ") {
         addresses.push(line.trim_start_matches(['!', ' ']));
     } else if heading == "rules" || heading.starts_with("group ") {

@@ -143,7 +143,8 @@ impl Reader {
         tasks: &[tools::tasks::Task],
     ) -> anyhow::Result<()> {
         let path = format!("/etc/pve/nodes/{}/{}/{vmid}.conf", self.import.node, kind.directory());
-        let (file, referrer) = (GuestFile::parse(kind, &read(node, &path)?), format!("its guest {vmid}"));
+        let file = GuestFile::parse(kind, &read(node, &path)?);
+        let referrer = format!("its guest {vmid}");
         let lock = file.current().value("lock");
         self.import.problems.extend(lock.and_then(|lock| obstacles::lock_obstacle(vmid, kind, lock, tasks)));
         for part in file.parts() {
@@ -189,8 +190,8 @@ impl Reader {
     }
 
     fn add_jobs(&mut self, node: &Node, defaults_file: &str) -> anyhow::Result<()> {
-        let (mut job_settings, defaults) =
-            (jobs::collect(node, &mut self.import)?, self.import.vzdump_defaults.clone());
+        let mut job_settings = jobs::collect(node, &mut self.import)?;
+        let defaults = self.import.vzdump_defaults.clone();
         if !job_settings.is_empty() && !read(node, "/etc/pve/notifications.cfg")?.trim().is_empty() {
             self.import.warnings.insert(
                 "its backup jobs will use the cluster's notification targets and matchers instead of this node's: \

@@ -104,9 +104,11 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
     let must_disable = |job: &Properties| {
         storages_of(job, &import.vzdump_defaults).iter().any(|(id, _)| conflicting.contains(&id.as_str()))
     };
-    let (mut file, mut disabled) = (SectionFile::parse(Dialect::Plain, &cluster.jobs), Vec::new());
+    let mut file = SectionFile::parse(Dialect::Plain, &cluster.jobs);
+    let mut disabled = Vec::new();
     for mut section in imported(import) {
-        let (id, job) = (&section.id, settings(&section));
+        let id = &section.id;
+        let job = settings(&section);
         let renamed = format!("{id}-{}", import.node);
         let mut ids =
             [id.clone(), renamed.clone()].into_iter().chain((2_u32..).map(|n| format!("{renamed}-{n}")));
@@ -137,8 +139,8 @@ pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport, conflict
 /// Returns a warning for each cluster job that will also cover the node's guests and prune their backups.
 pub(super) fn pruning_warnings(cluster: &ClusterResources, import: &GuestImport) -> Vec<String> {
     let own_jobs: Vec<_> = imported(import).map(|section| settings(&section)).collect();
-    let (file, cluster_storages) =
-        (SectionFile::parse(Dialect::Plain, &cluster.jobs), Storages::parse(&cluster.storages));
+    let file = SectionFile::parse(Dialect::Plain, &cluster.jobs);
+    let cluster_storages = Storages::parse(&cluster.storages);
     let cluster_jobs = file.sections().filter(|section| section.kind == BACKUP);
     let cluster_jobs = cluster_jobs.map(|section| (section.id.as_str(), settings(section)));
     let cron = cluster.cron.lines().filter(|line| !import.cron.iter().any(|own_line| own_line == line));

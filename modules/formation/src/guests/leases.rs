@@ -49,7 +49,8 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport, macs: &BTreeSet<Str
 
 /// Adds the node's leases to the cluster, and returns the conflicts.
 pub(super) fn add(cluster: &mut ClusterResources, import: &GuestImport) -> Vec<String> {
-    let (mut conflicts, mut conflicting_macs) = (Vec::new(), BTreeSet::new());
+    let mut conflicts = Vec::new();
+    let mut conflicting_macs = BTreeSet::new();
     for Lease { zone, subnet, address, entry } in &import.leases {
         match insert(&mut cluster.ipam, &["zones", zone, "subnets", subnet, "ips", address], entry) {
             Some(existing) if mac_of(&existing) == mac_of(entry) => continue,

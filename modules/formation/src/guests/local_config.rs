@@ -125,7 +125,8 @@ pub fn describe_consequences(
     cluster: Option<&Settings>,
     references: &References,
 ) -> Vec<String> {
-    let (mut warnings, mut acme_objects) = (Vec::new(), Vec::new());
+    let mut warnings = Vec::new();
+    let mut acme_objects = Vec::new();
     for path in lost_names(local_settings, cluster).filter_map(|name| name.strip_prefix("file ")) {
         let used_objects: Vec<_> = references.get(path).into_iter().flatten().map(String::as_str).collect();
         if path.starts_with(ACME) {
@@ -184,7 +185,8 @@ pub fn storage_advice(name: &str, local_settings: &Settings, cluster: &Settings)
         let names = first.keys().filter(|key| *key != INSTALLER_SETTINGS[0] && !second.contains_key(*key));
         names.filter_map(|key| key.strip_prefix("storage ")).collect::<Vec<_>>().join(", ")
     };
-    let (lost, new) = (only_in(local_settings, cluster), only_in(cluster, local_settings));
+    let lost = only_in(local_settings, cluster);
+    let new = only_in(cluster, local_settings);
     let lost = (!lost.is_empty()).then(|| {
         format!("The data on {lost} is preserved. Unless the cluster has a storage under another ID, add it again under \
              Datacenter, Storage, restricted to {name}.")
@@ -225,7 +227,8 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
     let mut add = |name: String, text: &str| texts.entry(name).or_default().push_str(text);
     for file in ITEMISED_FILES {
         let path = format!("/etc/pve/{file}");
-        let (text, unrecognised_key) = (read_text(node, &path)?, format!("text in {path}"));
+        let text = read_text(node, &path)?;
+        let unrecognised_key = format!("text in {path}");
         if let Some(kind) = [("storage.cfg", "storage"), ("jobs.cfg", "job")]
             .iter()
             .find_map(|(name, kind)| (*name == file).then_some(kind))

@@ -71,11 +71,13 @@ pub(crate) fn after_reboot(run: &mut Run<'_>) {
 }
 
 fn start(run: &Run<'_>, recorded: &[Guest]) -> anyhow::Result<String> {
-    let (node, name) = (run.node, tools::names::own_name(run.node)?);
+    let node = run.node;
+    let name = tools::names::own_name(run.node)?;
     let kinds: Vec<_> = recorded.iter().map(|guest| guest.kind).collect();
     let list_running =
         || running(node, &kinds).ok_or_else(|| anyhow::anyhow!("cannot list the running guests"));
-    let (before, mut stopped) = (list_running()?, Vec::new());
+    let before = list_running()?;
+    let mut stopped = Vec::new();
     for guest in recorded.iter().filter(|guest| !before.contains(&guest.vmid)) {
         let config = guests::config(node, &name, guest.kind, guest.vmid)?;
         if guest.was_running || config.starts_on_boot {

@@ -75,7 +75,8 @@ impl Staged {
     /// Returns the cluster's resources as they will be after the import. A conflict is an error if nothing has been
     /// written yet, and a warning otherwise.
     fn merge(&mut self, run: &mut Run<'_>, before: &ClusterResources) -> anyhow::Result<ClusterResources> {
-        let (mut after, name) = (before.clone(), self.import.node.clone());
+        let mut after = before.clone();
+        let name = self.import.node.clone();
         if self.has_started {
             // The previous attempt may have written the guests and their own firewall files.
             after.guests.clear();
@@ -152,7 +153,8 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
             &own_guests.iter().map(|guest| Kind::from_vmlist(&guest.kind)).collect::<Vec<_>>(),
         );
         let settings = local_config::settings_with_digests(node)?;
-        let (import, mut files) = (GuestImport::read(node, name, Scope::Local)?, BTreeMap::new());
+        let import = GuestImport::read(node, name, Scope::Local)?;
+        let mut files = BTreeMap::new();
         ensure!(import.problems.is_empty(), "{}", import.problems.join("; "));
         // The node's own files are staged too. The snapshot has a copy of them, but it is discarded if the join fails
         // after the import has started.
@@ -163,7 +165,8 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
                 .with_context(|| format!("{path:?} no longer exists: run this again"))?;
             files.insert(path.clone(), base64::encode(&content));
         }
-        let (detail, not_imported) = (import.describe(), import.not_imported(&settings));
+        let detail = import.describe();
+        let not_imported = import.not_imported(&settings);
         let references = local_config::references(node)?;
         node.create_private_dir(host::paths::RUNTIME_DIR)?;
         node.write(BOOT_MARKER, b"", FileMode::Private)?;
@@ -178,7 +181,9 @@ pub(crate) fn export(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
 pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
     let Some(mut staged) = Staged::read(run.node)? else { return Ok(()) };
     run.step("bring the guests into the cluster", |run| {
-        let (node, deadline, name) = (run.node, run.deadline, staged.import.node.clone());
+        let node = run.node;
+        let deadline = run.deadline;
+        let name = staged.import.node.clone();
         observe::wait_until_writable(node, deadline)?;
         let has_leases = !staged.import.leases.is_empty() || !staged.import.cached_macs.is_empty();
         let paths = [STORAGES, JOBS, CRON].into_iter().chain([IPAM, MAC_CACHE].into_iter().filter(|_| has_leases));

@@ -56,12 +56,14 @@ pub(super) fn add(
     required: &RequiredStorage,
 ) -> Result<Vec<String>, String> {
     let Some(own_section) = &Storage::parse(&required.section) else { return Ok(Vec::new()) };
-    let (id, name) = (own_section.id.as_str(), import.node.as_str());
+    let id = own_section.id.as_str();
+    let name = import.node.as_str();
     let secrets_in = |digests: &BTreeMap<String, String>| {
         let storage_secrets = digests.iter().filter(|(path, _)| secrets::belongs_to(path, own_section));
         storage_secrets.map(|(path, digest)| (path.clone(), digest.clone())).collect::<Properties>()
     };
-    let (own_secrets, cluster_secrets) = (secrets_in(&import.secrets), secrets_in(&cluster.secrets));
+    let own_secrets = secrets_in(&import.secrets);
+    let cluster_secrets = secrets_in(&cluster.secrets);
     let secret_differences = properties::differences(&own_secrets, &cluster_secrets);
     let cluster_storages = Storages::parse(&cluster.storages);
     let Some(existing) = cluster_storages.get(id) else {

@@ -70,7 +70,8 @@ fn join(
     password: &SecretString,
     api_restart: ApiRestart,
 ) -> anyhow::Result<()> {
-    let (name, links) = (request.node.clone(), by_number(&request.links));
+    let name = request.node.clone();
+    let links = by_number(&request.links);
     let peer = options.login(run.node, password)?;
     lock::acquire(
         run,
@@ -257,7 +258,8 @@ fn with_task_log(run: &Run<'_>, error: anyhow::Error) -> anyhow::Error {
 /// Returns the last lines of the log of the latest PVE join task on this node, if that task started during this
 /// operation.
 fn task_log(run: &Run<'_>) -> String {
-    let (node, started) = (run.node, run.started());
+    let node = run.node;
+    let started = run.started();
     let dir = "/var/log/pve/tasks";
     let mut latest: Option<(u64, String)> = None;
     for subdir in node.list(dir).unwrap_or_default() {

@@ -51,7 +51,8 @@ pub(super) fn acquire(
     new_node: &NewNode,
 ) -> anyhow::Result<()> {
     let (readiness, node_count) = run.step("wait for this node's turn", |run| {
-        let (cluster_name, join_timeout) = (request.cluster_name.as_str(), run.deadline.remaining(run.node));
+        let cluster_name = request.cluster_name.as_str();
+        let join_timeout = run.deadline.remaining(run.node);
         let last_full_query = run.node.monotonic();
         let mut waiter = LockWaiter {
             peer,
@@ -84,7 +85,9 @@ pub(super) fn release(peer: &Peer<'_>, name: &str) -> anyhow::Result<()> {
 
 impl LockWaiter<'_> {
     fn poll(&mut self, run: &mut Run<'_>) -> anyhow::Result<Progress<(Readiness, usize)>> {
-        let (peer, name, now) = (self.peer, &self.new_node.name, run.node.monotonic());
+        let peer = self.peer;
+        let name = &self.new_node.name;
+        let now = run.node.monotonic();
         let locks = peer.join_locks()?;
         if let Some(lock) = locks.iter().find(|lock| lock.blocks(name, peer.now()))
             && now < self.last_full_query + FULL_QUERY_INTERVAL

@@ -41,7 +41,8 @@ pub fn peer_request(
     links: &[LinkAddress],
     check_mode: bool,
 ) -> anyhow::Result<PeerRequest> {
-    let (id, expires) = (&token.id, token.context.expires);
+    let id = &token.id;
+    let expires = token.context.expires;
     let key = seal::persistent_request(node, name, &seal::Authentication::Token(id, expires), check_mode)?;
     Ok(PeerRequest {
         action: Action::Precheck,

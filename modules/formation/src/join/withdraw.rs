@@ -48,7 +48,8 @@ impl Withdrawal {
                 method.api_options().map(|(options, password)| Channel::Api(options, password.clone()))?
             }
         };
-        let (cluster_name, node) = (request.cluster_name.clone(), request.node.clone());
+        let cluster_name = request.cluster_name.clone();
+        let node = request.node.clone();
         Some(Self { cluster_name, node, links: request.links.clone(), channel })
     }
 
@@ -57,7 +58,8 @@ impl Withdrawal {
     pub(crate) fn run(&self, run: &mut Run<'_>) -> Option<String> {
         run.mark_value(token::REQUESTED_MARK).or(run.mark_value(lock::ACQUIRED_MARK))?;
         let outcome = run.step("undo the admission", |run| {
-            let (node, name) = (run.node, self.node.as_str());
+            let node = run.node;
+            let name = self.node.as_str();
             let deadline = run.deadline.within(node, WITHDRAWAL_TIMEOUT);
             let (access, base_request) = match &self.channel {
                 Channel::Token(method) => {

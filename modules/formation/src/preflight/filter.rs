@@ -22,7 +22,9 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
     let Some(filter) = Filter::read(context.node, context.timeout)? else {
         return Finding::skipped("neither nft nor iptables is installed");
     };
-    let (mut closed, mut closed_optional, mut undetermined) = (Vec::new(), Vec::new(), Vec::new());
+    let mut closed = Vec::new();
+    let mut closed_optional = Vec::new();
+    let mut undetermined = Vec::new();
     let mut evaluate = |packet: Packet, name: &str| {
         let text = format!("{} {} from {name}", packet.protocol, packet.port);
         match filter.evaluate(&packet) {
@@ -103,7 +105,8 @@ pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding
         return Finding::passed("pve-firewall is disabled");
     }
     let read = |path: &str| context.node.read(path).map(Option::unwrap_or_default);
-    let (cluster, host) = (read(pve_firewall::PATH)?, read(pve_firewall::HOST_PATH)?);
+    let cluster = read(pve_firewall::PATH)?;
+    let host = read(pve_firewall::HOST_PATH)?;
     if pve_firewall::option(&cluster, "policy_in").is_some_and(|policy| policy.eq_ignore_ascii_case("accept"))
     {
         return Finding::passed("pve-firewall is enabled and accepts incoming packets by default");

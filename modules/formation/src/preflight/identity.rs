@@ -19,7 +19,8 @@ pub(super) fn hostname_persists(context: &Context<'_>) -> anyhow::Result<Finding
     let Some(text) = context.node.read("/etc/hostname")? else {
         return Finding::skipped("/etc/hostname does not exist");
     };
-    let (after_boot, current) = (inventory::node_name(text.trim()), context.facts.node.as_str());
+    let after_boot = inventory::node_name(text.trim());
+    let current = context.facts.node.as_str();
     if after_boot == current {
         return Finding::passed(format!("the host name is {current:?} and will be the same after a reboot"));
     }

@@ -160,7 +160,8 @@ pub(super) fn link_networks(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (mut problems, mut count) = (Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut count = 0;
     for (link, own_address) in local_links(context) {
         let Some(mtu) = own_address.mtu else { continue };
         for peer in context.peers() {
@@ -189,7 +190,8 @@ pub(super) fn link_mtu(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn bond_modes_suitable(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (mut problems, mut bonds) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut bonds = Vec::new();
     for (link, own_address) in local_links(context) {
         for bond in underlying_bonds(context, &own_address.interface, MAX_INTERFACE_DEPTH)? {
             let read_setting = |setting: &str| -> anyhow::Result<String> {

@@ -165,7 +165,8 @@ pub(super) fn package_versions_match(context: &Context<'_>) -> anyhow::Result<Fi
     let Some(own_versions) = &context.facts.version else {
         return Finding::skipped("Proxmox VE is not installed");
     };
-    let (mut differing, mut count) = (Vec::new(), 0);
+    let mut differing = Vec::new();
+    let mut count = 0;
     for peer in context.peers() {
         let Some(peer_versions) = peer.facts().and_then(|facts| facts.version.as_ref()) else { continue };
         count += 1;

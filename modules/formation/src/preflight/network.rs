@@ -18,7 +18,8 @@ use super::{Context, Purpose};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (node, expected_name) = (&context.facts.node, &context.requirements.own_name);
+    let node = &context.facts.node;
+    let expected_name = &context.requirements.own_name;
     if context.requirements.nodes.is_empty() {
         return Finding::skipped("no nodes were specified");
     }
@@ -49,7 +50,8 @@ pub(super) fn node_name_matches(context: &Context<'_>) -> anyhow::Result<Finding
 }
 
 pub(super) fn own_name_resolves(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (name, resolved) = (&context.facts.node, &context.facts.name_addresses);
+    let name = &context.facts.node;
+    let resolved = &context.facts.name_addresses;
     let address = context.own_node().map_or("ADDRESS", |own_node| own_node.address.as_str());
     let hint =
         format!("add \"{address} {name}\" to /etc/hosts, and remove the name from the line for 127.0.1.1");
@@ -80,7 +82,8 @@ pub(super) fn names_resolve(context: &Context<'_>) -> anyhow::Result<Finding> {
     let results = context.node.parallel_map(nodes, NETWORK_CONCURRENCY, |node| {
         resolution_problem(context, &node.name, &node.address)
     });
-    let (mut problems, mut has_unresolved_address) = (Vec::new(), false);
+    let mut problems = Vec::new();
+    let mut has_unresolved_address = false;
     for result in results {
         let Some(ResolutionProblem { text, is_address_unresolved }) = result? else { continue };
         has_unresolved_address |= is_address_unresolved;
@@ -169,7 +172,8 @@ pub(super) fn links_local(context: &Context<'_>) -> anyhow::Result<Finding> {
 }
 
 pub(super) fn firewall_open(context: &Context<'_>) -> anyhow::Result<Finding> {
-    let (unit, name) = (firewall::UNIT, "sddc-pve-firewall");
+    let unit = firewall::UNIT;
+    let name = "sddc-pve-firewall";
     let units = tools::services::query(context.node, &[name], context.timeout)?;
     let state = units.get(name).cloned().unwrap_or_default();
     let hint = "run sddc.pve.node_prepare, which installs and starts it";

@@ -55,7 +55,8 @@ pub(super) fn services_enabled(context: &Context<'_>) -> anyhow::Result<Finding>
         "pvedaemon" | "pveproxy" => context.purpose != Purpose::Join,
         _ => true,
     };
-    let (mut problems, mut units) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut units = Vec::new();
     for unit in required_units(&facts.services) {
         let state = facts.services.get(unit).cloned().unwrap_or_default();
         // A unit that is starting or reloading is not a problem.

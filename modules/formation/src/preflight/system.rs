@@ -40,7 +40,8 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
         return Finding::skipped("Proxmox VE is not installed");
     };
     let range = format!("{} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
-    let ([known_major, known_minor], [_, minor, _]) = (NEWEST_KNOWN_RELEASE, version_numbers(manager));
+    let [known_major, known_minor] = NEWEST_KNOWN_RELEASE;
+    let [_, minor, _] = version_numbers(manager);
     let newer = format!(
         "version {manager} is newer than {known_major}.{known_minor}, the newest release that this collection knows"
     );

@@ -75,7 +75,8 @@ pub(super) fn views_agree(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             separate,
         );
     }
-    let (mut problems, mut differing_nodes) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut differing_nodes = Vec::new();
     for view in views.iter().filter(|view| view.node != own_view.node) {
         let differences = own_view.differences(view);
         if !differences.is_empty() {

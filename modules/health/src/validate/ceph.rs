@@ -241,7 +241,8 @@ impl Subject<'_> {
     /// Returns a failure that lists the unmuted Ceph health warnings belonging to check `id`, or `None` if there are
     /// none.
     fn warnings(&self, status: &Value, id: &str, hint: &str) -> Option<anyhow::Result<Finding>> {
-        let (mut messages, mut is_due_to_lost_host) = (Vec::new(), true);
+        let mut messages = Vec::new();
+        let mut is_due_to_lost_host = true;
         for (name, check) in status["health"]["checks"].as_object().into_iter().flatten() {
             // These warnings do not distinguish between pools, so the placement group states are checked instead.
             let is_expected = !self.undersized_pools.is_empty()
@@ -280,7 +281,8 @@ impl Subject<'_> {
         let groups = ceph_json(self.node, &["pg", "dump", "pgs_brief", "--format", "json"], self.timeout);
         let mut counts: BTreeMap<String, u64> = BTreeMap::new();
         for group in groups["pg_stats"].as_array()? {
-            let (id, state) = (group["pgid"].as_str()?, group["state"].as_str()?);
+            let id = group["pgid"].as_str()?;
+            let state = group["state"].as_str()?;
             let lacks_osds =
                 state.split('+').any(|flag| ["undersized", "degraded", "incomplete"].contains(&flag));
             if !(lacks_osds && prefixes.iter().any(|prefix| id.starts_with(prefix.as_str()))) {

@@ -42,7 +42,8 @@ pub(super) fn quorum_majority(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         return Finding::skipped("corosync has not loaded the current corosync.conf");
     }
     let conf = CorosyncConf::parse(&subject.cluster.text)?;
-    let (options, nodes) = (conf.quorum_options(), conf.nodes());
+    let options = conf.quorum_options();
+    let nodes = conf.nodes();
     if !options.is_lowered(&nodes, quorum) {
         return Finding::passed("the quorum is not forced");
     }

@@ -15,7 +15,8 @@ pub(super) fn no_former_members(subject: &Subject<'_>) -> anyhow::Result<Finding
         return Finding::skipped("/etc/pve is not mounted");
     }
     let member_names: BTreeSet<&str> = subject.cluster.nodes.iter().map(|node| node.name.as_str()).collect();
-    let (mut leftovers, mut stranded_guests) = (Vec::new(), Vec::new());
+    let mut leftovers = Vec::new();
+    let mut stranded_guests = Vec::new();
     let guests = observe::all_guests(subject.node)?;
     for name in
         subject.node.list("/etc/pve/nodes")?.iter().filter(|name| !member_names.contains(name.as_str()))

@@ -40,7 +40,8 @@ pub(super) fn run(
     expected: &Expected,
     timeout: Duration,
 ) -> Vec<Finding> {
-    let (selection, table) = (expected.selection(), table());
+    let selection = expected.selection();
+    let table = table();
     if selection.skips_all(&table) {
         return Vec::new();
     }
@@ -111,7 +112,8 @@ fn manager(&Subject { node, cluster, config, .. }: &Subject<'_>) -> anyhow::Resu
         );
     }
     let managed = config.resources.iter().filter(|resource| resource.state() != "ignored");
-    let (mut unmanaged, mut failed) = (Vec::new(), Vec::new());
+    let mut unmanaged = Vec::new();
+    let mut failed = Vec::new();
     for sid in managed.map(formats::ha_config::Section::sid) {
         match manager.state_of(&sid) {
             None => unmanaged.push(sid),

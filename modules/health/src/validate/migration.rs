@@ -73,8 +73,8 @@ fn try_login(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Findi
 /// Returns what prevents migration, if anything. If a migration network is configured, Proxmox VE uses the announced
 /// address only to query the target's address in that network.
 fn find_obstacle(node: &Node, facts: &NodeFacts, name: &str) -> anyhow::Result<Option<Obstacle>> {
-    let (source_address, target_address) =
-        (facts.pmxcfs.address.as_deref().unwrap_or_default(), member_ssh::address(node, name)?);
+    let source_address = facts.pmxcfs.address.as_deref().unwrap_or_default();
+    let target_address = member_ssh::address(node, name)?;
     let Some(network) = migration::network(node)? else {
         return test_tunnel(node, &facts.node, source_address, name, &target_address);
     };
@@ -129,7 +129,8 @@ fn test_tunnel(
     to: &str,
 ) -> anyhow::Result<Option<Obstacle>> {
     // The addresses are parsed so that nothing else can reach the shell.
-    let (source, target): (IpAddr, IpAddr) = (from.parse()?, to.parse()?);
+    let source: IpAddr = from.parse()?;
+    let target: IpAddr = to.parse()?;
     let command =
         format!("/usr/sbin/sshd -T -C {}", sshd::connection_spec(&source.to_string(), &target.to_string()));
     Ok(match log_in(node, own_name, name, to, &command)? {
@@ -156,7 +157,8 @@ fn log_in(
     address: &str,
     command: &str,
 ) -> anyhow::Result<Result<Output, Obstacle>> {
-    let (marker, command) = (format!("{MARKER}\n"), format!("echo {MARKER}; {command}"));
+    let marker = format!("{MARKER}\n");
+    let command = format!("echo {MARKER}; {command}");
     let attempt = || match member_ssh::run_at(node, name, address, &[command.as_str()], LOGIN_TIMEOUT) {
         Err(error) if matches!(error.downcast_ref::<RunError>(), Some(RunError::TimedOut { .. })) => {
             Ok(Output { stderr: TIMED_OUT.to_owned(), ..Output::default() })

@@ -295,7 +295,8 @@ pub fn add_storages(
     let is_ceph_outage =
         |check: &Finding| ["ceph-monitors", "ceph-data"].contains(&&*check.id) && check.is_fatal();
     let is_ceph_down = inspection.checks.iter().any(is_ceph_outage);
-    let (selection, location) = (expected.selection(), expected.location(&inspection.facts.node));
+    let selection = expected.selection();
+    let location = expected.location(&inspection.facts.node);
     let pools =
         if selection.skips_all(zfs::CHECKS) { Ok(Vec::new()) } else { zfs::pools(node, &inspection.facts) };
     let is_zfs_down = pools.iter().flatten().any(zpool::Pool::is_suspended);
@@ -330,7 +331,8 @@ pub fn add_backups(node: &Node, expected: &Expected, inspection: &mut Inspection
 /// Adds the check of this node's replication jobs. The check is not part of every inspection, because a failed job is
 /// not retried until minutes later.
 pub fn add_replication(node: &Node, expected: &Expected, inspection: &mut Inspection) {
-    let (selection, check) = (expected.selection(), replication::CHECK);
+    let selection = expected.selection();
+    let check = replication::CHECK;
     if inspection.view.is_some() && inspection.facts.pmxcfs.mounted && !selection.skips_all(&[check]) {
         inspection.checks.extend(
             replication::run(node, &inspection.facts.node, expected.is_report)
@@ -381,8 +383,11 @@ pub fn wait_until_healthy(
 ) -> anyhow::Result<WaitResult> {
     // The inspection at the deadline is the one that is reported, so it must also allow enough time for commands on a
     // busy node.
-    let (min_timeout, max_timeout) = (Duration::from_secs(5), Duration::from_secs(10));
-    let (mut last_inspection, mut attempts, mut healthy_since) = (None::<Inspection>, 0, None);
+    let min_timeout = Duration::from_secs(5);
+    let max_timeout = Duration::from_secs(10);
+    let mut last_inspection = None::<Inspection>;
+    let mut attempts = 0;
+    let mut healthy_since = None;
     let mut may_pause = true;
     let wait_result = deadline.wait(node, "the cluster to be healthy", POLL_INTERVAL, || {
         let timeout = deadline.remaining(node).clamp(min_timeout, max_timeout);

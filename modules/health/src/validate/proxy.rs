@@ -41,7 +41,8 @@ struct Failure {
 
 /// Runs the check against all other online members.
 pub(super) fn run(node: &Node, own_name: &str, deadline: Deadline) -> anyhow::Result<Finding> {
-    let (mut failures, mut reached) = (Vec::<Failure>::new(), Vec::<String>::new());
+    let mut failures = Vec::<Failure>::new();
+    let mut reached = Vec::<String>::new();
     let result = deadline.within(node, RETRY_TIMEOUT).wait(node, "the members' APIs", RETRY_INTERVAL, || {
         // The list is read on every attempt, because a member's address or certificate may be changing.
         let mut pending = peers(node, own_name)?;

@@ -84,7 +84,8 @@ fn no_maintenance(&Subject { node, cluster, .. }: &Subject<'_>) -> anyhow::Resul
 }
 
 fn guests_available(&Subject { node, cluster, ignore }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (offline, out_of_service) = (cluster.offline(), maintenance_record::out_of_service(node)?);
+    let offline = cluster.offline();
+    let out_of_service = maintenance_record::out_of_service(node)?;
     let mut problems = Vec::new();
     for Replicated { sid, owner, jobs } in unmanaged_guests(node)? {
         let is_lost = offline.contains(&owner)
@@ -112,7 +113,8 @@ fn replication_enabled(&Subject { node, .. }: &Subject<'_>) -> anyhow::Result<Fi
     }
     let removed =
         replication::being_removed(&node.pmxcfs().read_bytes(replication::JOBS)?.unwrap_or_default());
-    let (mut problems, mut commands) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut commands = Vec::new();
     for Replicated { sid, owner, jobs } in unmanaged_guests(node)? {
         for job in jobs.iter().filter(|job| !job.is_enabled && !removed.contains(&job.id)) {
             problems.push(format!(

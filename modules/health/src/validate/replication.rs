@@ -55,9 +55,11 @@ fn interrupted_runs(node: &Node, own_name: &str) -> anyhow::Result<Option<Findin
 /// Replaces the time of each job's last success with that of the snapshots on its target, if they are older. The job's
 /// state does not show that the target was reinstalled or rolled back. Returns what is missing or unknown.
 fn compare_with_targets(node: &Node, own_name: &str, local_jobs: &mut [Replica]) -> anyhow::Result<Notes> {
-    let (storages, online) = (observe::storage_list(node)?, tools::pmxcfs::members(node)?.online());
-    let (own_guests, mut listings, mut notes) =
-        (observe::all_guests(node)?.remove(own_name), BTreeMap::new(), Notes::new());
+    let storages = observe::storage_list(node)?;
+    let online = tools::pmxcfs::members(node)?.online();
+    let own_guests = observe::all_guests(node)?.remove(own_name);
+    let mut listings = BTreeMap::new();
+    let mut notes = Notes::new();
     for Replica { job, state, is_running } in local_jobs {
         let guest = own_guests.iter().flatten().find(|guest| guest.vmid == job.vmid);
         let is_settled = state.is_successful() && !*is_running && online.contains(&job.target);

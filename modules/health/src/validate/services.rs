@@ -14,7 +14,8 @@ const GUESTS: &str = "pve-guests";
 const CRON_JOBS: &str = "/etc/pve/vzdump.cron";
 
 pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
-    let (node, facts) = (subject.node, subject.facts);
+    let node = subject.node;
+    let facts = subject.facts;
     facts.ensure_known(&["services"])?;
     let has_vm = facts.guests.iter().any(|guest| guest.kind == "qemu");
     let cron_jobs = node.read(CRON_JOBS)?.unwrap_or_default();
@@ -33,7 +34,8 @@ pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if !others.is_empty() {
         states.extend(services::query(node, &others, subject.timeout)?);
     }
-    let (mut problems, mut commands) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut commands = Vec::new();
     for (name, _, consequence) in units {
         let Some(state) = states.get(name).filter(|state| state.is_installed()) else { continue };
         // After a boot, the scheduler waits until all guests have started.

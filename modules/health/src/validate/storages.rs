@@ -52,7 +52,8 @@ impl StorageStates {
     /// Tests the storages that are enabled for this node. Unless `tests_all` is set, it leaves out those that pvestatd
     /// has just found active, and `local`, which is a directory of the node itself. A healthy node then runs no program.
     pub(super) fn query(node: &Node, tests_all: bool) -> anyhow::Result<Self> {
-        let (own_name, config) = (tools::names::own_name(node)?, observe::storage_list(node)?);
+        let own_name = tools::names::own_name(node)?;
+        let config = observe::storage_list(node)?;
         let mut ids: Vec<_> = config.used_by(&own_name).map(|storage| storage.id.clone()).collect();
         if !tests_all {
             let published = node.pmxcfs().read(PUBLISHED_STATUS)?.unwrap_or_default();

@@ -40,7 +40,8 @@ pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> 
 
 pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     anyhow::ensure!(!subject.facts.services.is_empty(), "systemd did not list the services");
-    let (mut problems, mut units) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut units = Vec::new();
     let required = required_units(&subject.facts.services);
     for &name in &required {
         let state = subject.facts.services.get(name).cloned().unwrap_or_default();

@@ -136,7 +136,8 @@ pub fn issue(node: &Node, ttl: u64) -> anyhow::Result<Issued> {
     // Clean up leftover state, from a crash before the temporary hash was set or from an administrator replacing that
     // hash.
     restore_locked(node)?;
-    let (id, text) = (node.random().text(10), Zeroizing::new(node.random().text(PASSWORD_LENGTH)));
+    let id = node.random().text(10);
+    let text = Zeroizing::new(node.random().text(PASSWORD_LENGTH));
     let cmd = Cmd::new("openssl", ["passwd", "-6", "-stdin"], TIMEOUT);
     let output = node.run_ok(&cmd.stdin(format!("{}\n", text.as_str()).into()))?;
     let temporary_hash = Zeroizing::new(output.stdout.trim().to_owned());

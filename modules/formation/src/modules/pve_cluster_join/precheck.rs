@@ -201,7 +201,8 @@ impl Precheck<'_, '_> {
         password: SecretString,
         credential: Option<String>,
     ) -> Checked {
-        let (session, &Args { nodeid, votes, .. }) = (&mut *self.session, self.args);
+        let session = &mut *self.session;
+        let &Args { nodeid, votes, .. } = self.args;
         let (Some(peer), Some(fingerprint)) = (&self.args.peer, &self.args.fingerprint) else {
             let problem = "a join with a password requires the options \"peer\" and \"fingerprint\": pve_cluster_create returns \
                  their values as \"address\" and \"fingerprint\"";
@@ -276,7 +277,8 @@ impl Precheck<'_, '_> {
         if !problems.is_empty() {
             return Err(report::refusal(self.session, self.args, &problems));
         }
-        let (&Args { nodeid, votes, .. }, deadline) = (self.args, self.session.deadline());
+        let &Args { nodeid, votes, .. } = self.args;
+        let deadline = self.session.deadline();
         let nodes_before = self.session.inspect("check the token with a member", |node| {
             let request = join::peer_request(node, &token, &self.name, &self.choice.links, self.check_mode)?;
             let request = PeerRequest { nodeid, votes, ..request };
@@ -287,7 +289,8 @@ impl Precheck<'_, '_> {
     }
 
     fn ssh(&mut self) -> Checked {
-        let (args, node) = (self.args, self.session.node);
+        let args = self.args;
+        let node = self.session.node;
         // In check mode, the key may not have been created yet.
         let user_key = args.ssh_key.as_ref().filter(|key| !self.check_mode || node.exists(key));
         let (peer, host_keys) = self.session.inspect("check the peer, host keys and SSH key", |node| {

@@ -35,7 +35,9 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
     };
     let nodes = hosts::nodes(&hosts, &cluster_name);
     let conf_nodes = configured_nodes(&hosts, &cluster_name);
-    let (mut found, mut unknown, mut errors) = (Map::new(), Map::new(), Vec::new());
+    let mut found = Map::new();
+    let mut unknown = Map::new();
+    let mut errors = Vec::new();
     for requested in args.find.unwrap_or_default() {
         match hosts::find(&requested, &nodes, &conf_nodes) {
             Ok(name) => {
@@ -74,7 +76,8 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
 
 /// Converts the host arguments to hosts. Fails if a node ID, a number of votes or a link is invalid.
 pub fn hosts(entries: Vec<spec::HostEntry>) -> anyhow::Result<Vec<Host>> {
-    let (mut hosts, mut problems) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut problems = Vec::new();
     for entry in entries {
         match Host::try_from(entry) {
             Ok(host) => hosts.push(host),

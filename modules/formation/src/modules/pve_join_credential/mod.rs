@@ -96,7 +96,8 @@ fn validate_args(args: &Args) -> Result<(), Failure<Output>> {
     if let Some(key) = &args.public_key {
         seal::parse_public_key(key)?;
     }
-    let (kind, kind_name) = (args.r#type, args.r#type.as_str());
+    let kind = args.r#type;
+    let kind_name = args.r#type.as_str();
     // The addresses become part of an authorized_keys line, so they must be validated.
     if let Some(text) = args.from.iter().find(|text| text.parse::<std::net::IpAddr>().is_err()) {
         return Err(Failure::new(format!("option \"from\" contains {text:?}, which is not an IP address")));
@@ -119,7 +120,8 @@ fn validate_args(args: &Args) -> Result<(), Failure<Output>> {
             ));
         }
         Some(ttl) if !range.contains(&ttl) => {
-            let (lowest, highest) = (range.start(), range.end());
+            let lowest = range.start();
+            let highest = range.end();
             return Err(Failure::new(format!(
                 "option \"ttl\" is {ttl}: it must be from {lowest} to {highest}"
             )));
@@ -206,7 +208,8 @@ fn issue_token(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) ->
     anyhow::ensure!(problems.is_empty(), "cannot issue a {kind_name}: {}", problems.join("; "));
     let recipient = allowed_node.as_ref().map_or("any node".to_owned(), |name| format!("node {name:?}"));
     if check_mode {
-        let (keys, records) = (formats::root_keys::SHARED, host::paths::TOKENS);
+        let keys = formats::root_keys::SHARED;
+        let records = host::paths::TOKENS;
         let msg = format!(
             "a {kind_name} for {recipient} would be issued, with a restricted entry in {keys} and a record in {records}"
         );
@@ -271,8 +274,8 @@ fn ensure_tokens_exist(node: &Node, ids: &[String]) -> anyhow::Result<()> {
 }
 
 fn issue_ticket(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps) -> WorkResult<Output> {
-    let (name, key) =
-        (args.node.as_deref().unwrap_or_default(), args.public_key.as_deref().unwrap_or_default());
+    let name = args.node.as_deref().unwrap_or_default();
+    let key = args.public_key.as_deref().unwrap_or_default();
     if check_mode {
         return Ok(Outcome::new(true, format!("a ticket for node {name:?} would be issued")));
     }
