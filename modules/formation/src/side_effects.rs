@@ -92,5 +92,8 @@ pub(super) fn restore_root_login_setting(run: &mut Run<'_>) -> anyhow::Result<()
 /// failure within half a minute would otherwise leave the files empty, and corosync unable to start.
 pub(crate) fn sync_corosync_files(node: &host::Node) -> anyhow::Result<()> {
     use formats::corosync_conf::{AUTHKEY, LOCAL_CONF};
-    [AUTHKEY, LOCAL_CONF].into_iter().try_for_each(|path| node.sync(path))
+    for path in [AUTHKEY, LOCAL_CONF] {
+        node.sync(path)?;
+    }
+    Ok(())
 }

@@ -81,7 +81,9 @@ fn add_nodes(run: &mut Run<'_>, new_nodes: &[NewNode], lock: Option<&ClusterLock
     let marks: Vec<String> = new_nodes.iter().map(|new_node| format!("admitted_{}", new_node.name)).collect();
     let names: Vec<&str> = new_nodes.iter().map(|new_node| new_node.name.as_str()).collect();
     run.step(&format!("admit {}", names.join(", ")), |run| {
-        marks.iter().try_for_each(|mark| run.mark(mark, "begun"))?;
+        for mark in &marks {
+            run.mark(mark, "begun")?;
+        }
         add_to_nodelist(run, new_nodes)?;
         // A member whose corosync still uses the previous node list would never accept the new nodes.
         //
@@ -91,7 +93,9 @@ fn add_nodes(run: &mut Run<'_>, new_nodes: &[NewNode], lock: Option<&ClusterLock
             names.iter().filter(|_| lock.is_none()).map(|name| (*name).to_owned()).collect();
         let deadline = run.deadline.within(run.node, RELOAD_TIMEOUT);
         let version = reload::wait_until_loaded_for(run.node, &awaited_nodes, deadline)?;
-        marks.iter().try_for_each(|mark| run.mark(mark, &version.to_string()))?;
+        for mark in &marks {
+            run.mark(mark, &version.to_string())?;
+        }
         Ok(((), format!("added in config version {version}")))
     })?;
     lock.map_or(Ok(()), |lock| lock.renew_for(run))

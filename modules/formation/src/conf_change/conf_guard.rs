@@ -101,7 +101,9 @@ pub fn refusals(cluster: &ClusterConfig, exempt: &[String]) -> Vec<Finding> {
 /// and for lines that Proxmox VE cannot parse.
 fn node_list_defect(cluster: &ClusterConfig, exempt: &[String]) -> Option<String> {
     let mut conf = CorosyncConf::parse(&cluster.text).ok()?;
-    exempt.iter().for_each(|name| _ = conf.remove_node(name));
+    for name in exempt {
+        conf.remove_node(name);
+    }
     let others = [conf.quorum_options().problems(&conf.nodes()), conf.pve_syntax_errors().to_vec()].concat();
     defects(&conf).into_iter().find(|defect| !others.contains(defect))
 }

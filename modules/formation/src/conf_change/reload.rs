@@ -38,7 +38,10 @@ pub fn write_next_version(
     node.write(SHARED_CONF, conf.render().as_bytes(), FileMode::Public)?;
     // pmxcfs does not sync its database (pve-cluster `src/pmxcfs/database.c`). After a power failure, the node would have
     // the new local corosync.conf but the previous one in /etc/pve, and perhaps no quorum to correct that.
-    host::pmxcfs::DATABASE[..2].iter().try_for_each(|path| node.sync(path))
+    for path in &host::pmxcfs::DATABASE[..2] {
+        node.sync(path)?;
+    }
+    Ok(())
 }
 
 /// Requests a reload on every member and waits until all of them run the config version in /etc/pve.

@@ -84,10 +84,12 @@ impl ClusterResources {
         for vmid in import.guests.keys() {
             let id_policy = self.id_policy.as_ref().filter(|_| !self.guests.contains_key(vmid));
             conflicts.extend(id_policy.and_then(|policy| policy.conflict(*vmid)));
-            conflicts.extend(self.guests.insert(*vmid, name.clone()).map(|owner| {
-                format!("the ID of its guest {vmid} is in use on {owner}: back up one of the two guests and restore it \
-                     under a free ID")
-            }));
+            if let Some(owner) = self.guests.insert(*vmid, name.clone()) {
+                conflicts.push(format!(
+                    "the ID of its guest {vmid} is in use on {owner}: back up one of the two guests and restore it \
+                     under a free ID"
+                ));
+            }
             conflicts.extend(self.orphans.get(vmid).into_iter().flatten().map(|orphan| {
                 format!("the cluster still has {orphan} from a former guest, which would apply to this node's guest \
                      {vmid}: remove it from the cluster")

@@ -158,7 +158,9 @@ impl Reader {
                 }
             }
             self.add_volumes(kind, part);
-            part.settings().for_each(|(_, value)| self.add_paths(value, &referrer));
+            for (_, value) in part.settings() {
+                self.add_paths(value, &referrer);
+            }
         }
         let firewall_path = format!("/etc/pve/firewall/{vmid}.fw");
         let rules = read(node, &firewall_path)?;
@@ -205,7 +207,9 @@ impl Reader {
             for (id, content) in jobs::storages_of(&job, &defaults) {
                 self.require(&id, Some(content));
             }
-            job.values().for_each(|value| self.add_paths(value, "one of its backup jobs"));
+            for value in job.values() {
+                self.add_paths(value, "one of its backup jobs");
+            }
         }
         self.add_paths(defaults_file, jobs::DEFAULTS);
         Ok(())

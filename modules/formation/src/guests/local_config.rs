@@ -47,7 +47,9 @@ pub fn own_files(name: &str) -> Vec<String> {
 /// count as different.
 pub fn settings(node: &Node) -> anyhow::Result<Settings> {
     let mut settings = settings_with_digests(node)?;
-    settings.iter_mut().filter(|(name, _)| name.starts_with("file ")).for_each(|(_, digest)| *digest = None);
+    for (_, digest) in settings.iter_mut().filter(|(name, _)| name.starts_with("file ")) {
+        *digest = None;
+    }
     Ok(settings)
 }
 
@@ -234,7 +236,9 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
             .find_map(|(name, kind)| (*name == file).then_some(kind))
         {
             let sections = SectionFile::parse(Dialect::of(file), &text);
-            sections.ignored_lines().into_iter().for_each(|line| add(unrecognised_key.clone(), line));
+            for line in sections.ignored_lines() {
+                add(unrecognised_key.clone(), line);
+            }
             for section in sections.sections() {
                 let name = format!("{kind} {}", section.id);
                 if *kind == "storage"

@@ -59,9 +59,11 @@ pub(super) fn of(section: &Section, is_boolean: impl Fn(&str) -> bool) -> Proper
     let mut properties = Properties::new();
     for (key, values) in section.to_map() {
         if is_boolean(&key) {
-            properties.extend(section.flag(&key).map(|flag| (key, u8::from(flag).to_string())))
+            properties.extend(section.flag(&key).map(|flag| (key, u8::from(flag).to_string())));
         } else {
-            values.lines().for_each(|value| append(&mut properties, &key, value))
+            for value in values.lines() {
+                append(&mut properties, &key, value);
+            }
         }
     }
     properties

@@ -113,7 +113,9 @@ impl Staged {
                 "backup job {job} from {name} was disabled: enable it once its storage is configured correctly"
             ));
         }
-        assessment.warnings.into_iter().for_each(|warning| run.warn(format!("{name}: {warning}")));
+        for warning in assessment.warnings {
+            run.warn(format!("{name}: {warning}"));
+        }
         Ok(after)
     }
 }
@@ -201,10 +203,12 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
         // Storages and leases are written before the guests that need them, and jobs are written last.
         let changed = after.files().into_iter().filter(|file| !before.files().contains(file));
         let (jobs, other_files): (Vec<_>, Vec<_>) = changed.partition(|(path, _)| [JOBS, CRON].contains(path));
-        other_files.iter().try_for_each(|(path, text)| write(node, path, &formats::encoding::encode(text)))?;
+        for (path, text) in &other_files {
+write(node, path, &formats::encoding::encode(text))?;
+}
         for (vmid, files) in &staged.import.guests {
             match before.guests.get(vmid) {
-                None => files.iter().try_for_each(|path| staged.restore(node, path))?,
+                None => { for path in files { staged.restore(node, path)?; } }
                 Some(owner) if *owner == name => {}
                 Some(owner) => run.warn(format!(
                     "guest {vmid} is now on {owner}. If that is a different guest, the configuration of this node's \
@@ -212,7 +216,9 @@ pub(crate) fn import(run: &mut Run<'_>) -> anyhow::Result<()> {
                 )),
             }
         }
-        jobs.iter().try_for_each(|(path, text)| write(node, path, &formats::encoding::encode(text)))?;
+        for (path, text) in &jobs {
+write(node, path, &formats::encoding::encode(text))?;
+}
         for path in local_config::own_files(&name).iter().filter(|path| staged.files.contains_key(*path)) {
             staged.restore(node, path)?;
         }

@@ -66,9 +66,10 @@ fn new_backup_path(node: &Node) -> anyhow::Result<String> {
 }
 
 fn prune(node: &Node) -> anyhow::Result<()> {
-    [DUMP_SUFFIX, FILE_SUFFIXES[0], FILE_SUFFIXES[1]]
-        .iter()
-        .try_for_each(|suffix| safety_copy::prune(node, DIR, PREFIX, suffix))
+    for suffix in [DUMP_SUFFIX, FILE_SUFFIXES[0], FILE_SUFFIXES[1]] {
+        safety_copy::prune(node, DIR, PREFIX, suffix)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -185,9 +185,9 @@ pub(super) fn restore_own_files(run: &mut Run<'_>, name: &str) -> anyhow::Result
     run.step("put this node's own files back", |run| {
         observe::wait_until_writable(run.node, run.deadline)?;
         // pmxcfs determines the mode of these files.
-        files
-            .iter()
-            .try_for_each(|(path, content)| run.node.write(path, content, FileMode::Private).map(drop))?;
+        for (path, content) in &files {
+            run.node.write(path, content, FileMode::Private)?;
+        }
         let paths: Vec<&str> = files.iter().map(|(path, _)| path.as_str()).collect();
         Ok((paths.iter().any(|path| path.ends_with(".pem")), paths.join(", ")))
     })

@@ -77,10 +77,10 @@ pub(super) fn acquire(
 
 /// Releases the lock, so that the next node can join.
 pub(super) fn release(peer: &Peer<'_>, name: &str) -> anyhow::Result<()> {
-    peer.join_locks()?
-        .iter()
-        .filter(|lock| lock.node == name)
-        .try_for_each(|lock| peer.remove_join_lock(lock))
+    for lock in peer.join_locks()?.iter().filter(|lock| lock.node == name) {
+        peer.remove_join_lock(lock)?;
+    }
+    Ok(())
 }
 
 impl LockWaiter<'_> {

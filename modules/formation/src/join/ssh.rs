@@ -140,7 +140,9 @@ fn with_pvecm(
         // The key files and the section are removed when pvecm exits. If this process is killed, the next run removes
         // them with the help of the snapshot.
         let mut files = SshFiles::write(run.node, "ssh", &access)?;
-        access.members.iter().try_for_each(|member| files.trust_member(member))?;
+        for member in &access.members {
+            files.trust_member(member)?;
+        }
         let section = Section::write(run.node, ssh_join.peer, &files.options())?;
         let extra_args = ["--use_ssh".to_owned(), "1".to_owned()];
         let args = api::pvecm_add_args(request, ssh_join.peer, &extra_args, ssh_join.nodeid, ssh_join.votes);
@@ -188,7 +190,9 @@ impl<'a> Section<'a> {
         remove_config_section(node)?;
         let existing = node.read(CONFIG)?;
         let mut text = format!("{BEGIN}\nHost {peer}\n");
-        options.iter().for_each(|option| text.extend([option.as_str(), "\n"]));
+        for option in options {
+            text.extend([option.as_str(), "\n"]);
+        }
         // The existing content must continue to apply to all hosts.
         text.extend(["Host *\n", END, "\n", existing.as_deref().unwrap_or_default()]);
         node.create_private_dir("/root/.ssh")?;

@@ -95,7 +95,9 @@ pub(super) fn request_admission(
         pending_request.try_members(run.deadline)
     })?;
     run.mark("nodes_before", &reply.nodes.to_string())?;
-    reply.warnings.drain(..).for_each(|warning| run.warn(warning));
+    for warning in reply.warnings.drain(..) {
+        run.warn(warning);
+    }
     Ok(reply)
 }
 

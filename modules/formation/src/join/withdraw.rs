@@ -82,7 +82,9 @@ impl Withdrawal {
             let is_stopped = evidence.is_corosync_stopped && evidence.is_configuration_gone;
             let peer_request = PeerRequest { action: Action::Withdraw, is_stopped, ..base_request };
             let reply = client::send(node, &access, &peer_request, deadline)?;
-            reply.warnings.into_iter().for_each(|warning| run.warn(warning));
+            for warning in reply.warnings {
+                run.warn(warning);
+            }
             Ok(((), String::new()))
         });
         match outcome {

@@ -27,7 +27,9 @@ pub(super) fn inventory_consistent(context: &Context<'_>) -> anyhow::Result<Find
     let mut seen = BTreeSet::new();
     let names = context.requirements.unresolved_nodes.iter().filter(|name| name.parse::<IpAddr>().is_err());
     for name in names.map(|name| inventory::node_name(name).to_ascii_lowercase()) {
-        problems.extend((!seen.insert(name.clone())).then(|| format!("two nodes have the name {name:?}")));
+        if !seen.insert(name.clone()) {
+            problems.push(format!("two nodes have the name {name:?}"));
+        }
     }
     if problems.is_empty() {
         return Finding::passed(format!("{} nodes", context.requirements.nodes.len()));

@@ -37,7 +37,9 @@ pub(super) fn packet_filter_open(context: &Context<'_>) -> anyhow::Result<Findin
         if let Ok(source) = peer.address.parse::<IpAddr>() {
             let interface = context.own_node().and_then(|own_node| interface_of(context, &own_node.address));
             let packet = |port| Packet { protocol: "tcp", port, source, interface: interface.clone() };
-            REQUIRED_PORTS.into_iter().for_each(|port| evaluate(packet(port), &peer.name));
+            for port in REQUIRED_PORTS {
+                evaluate(packet(port), &peer.name);
+            }
             for ports in OPTIONAL_PORTS {
                 let dropped = ports.filter(|port| filter.evaluate(&packet(*port)) == Decision::Dropped);
                 closed_optional.extend(

@@ -145,7 +145,9 @@ pub(super) fn issue(
             }
         };
     }
-    issued.into_iter().try_for_each(Issued::mark_delivered)?;
+    for token in issued {
+        token.mark_delivered()?;
+    }
     Ok(encrypted)
 }
 

@@ -43,11 +43,12 @@ pub(super) fn recover(node: &Node, check_mode: bool, args: &Args) -> ModuleResul
     let started = match begin() {
         // The join was still running, and has rolled itself back. That leaves the node in a known state too.
         Err(failure) if failure.shared.as_ref().is_some_and(|shared| shared.rolled_back == Some(true)) => {
-            begin().map(|mut session| {
+            let mut restarted = begin();
+            if let Ok(session) = &mut restarted {
                 session.warnings.push(format!("an earlier join has failed: {}", failure.msg));
                 session.warnings.extend(failure.warnings);
-                session
-            })
+            }
+            restarted
         }
         started => started,
     };
