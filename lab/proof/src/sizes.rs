@@ -12,10 +12,11 @@ use xtask::project::Project;
 /// The markers around the table in BENCHMARKS.md.
 pub const MARKERS: [&str; 2] = ["<!-- sizes:begin -->\n", "<!-- sizes:end -->"];
 /// The cases to measure: the module, the kind of input item, a typical number of items, and the maximum.
-const CASES: [(&str, &str, u32, u32); 4] = [
+const CASES: [(&str, &str, u32, u32); 5] = [
     ("pve_cluster_plan_info", "nodes", 5, 128),
     ("pve_preflight", "nodes", 5, 128),
     ("pve_ha", "guests", 100, 10_000),
+    ("pve_protection_info", "guests on 32 nodes", 200, 10_000),
     ("pve_network", "bridges", 10, 4000),
 ];
 const ROUNDS: usize = 5;

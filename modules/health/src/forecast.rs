@@ -12,7 +12,10 @@ use crate::validate::View;
 pub fn from_views(node: &Node, facts: &NodeFacts, views: &[View]) -> anyhow::Result<Forecast> {
     let capacity =
         |view: &View| -> Option<(String, NodeCapacity)> { Some((view.node.clone(), view.capacity.clone()?)) };
-    Ok(predict(&Cluster::read(node, facts, views.iter().filter_map(capacity).collect(), Scope::Cluster)?))
+    let mut capacities: Vec<_> = views.iter().filter_map(capacity).collect();
+    // The node that compares the views has two of its own. The one with the storages counts.
+    capacities.sort_by_key(|(_, capacity)| capacity.storages.is_some());
+    Ok(predict(&Cluster::read(node, facts, capacities.into_iter().collect(), Scope::Cluster)?))
 }
 
 /// Completes the line `Survives`, also if there is no forecast.

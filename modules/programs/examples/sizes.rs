@@ -11,8 +11,9 @@ use fake::fixtures::with_check_mode;
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, golden};
 use formation::modules::pve_preflight;
+use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::excerpts::ComparedFacts;
-use ha::modules::pve_ha;
+use ha::modules::{pve_ha, pve_protection_info};
 use host::Node;
 use machines::modules::pve_network;
 use membership::modules::pve_cluster_plan_info;
@@ -29,6 +30,7 @@ fn main() -> Result<()> {
         "pve_cluster_plan_info" => plan(count),
         "pve_preflight" => preflight(count),
         "pve_ha" => high_availability(count),
+        "pve_protection_info" => forecast(count),
         "pve_network" => network(count),
         _ => bail!("there is no measurement for {module}"),
     }?;
@@ -53,7 +55,7 @@ fn timed<A: Options, R: Returns>(
     let result = Value::from(fields(run_module(run, &fake.node(), &call)));
     let output = result.to_string();
     let elapsed = clock.monotonic().saturating_sub(start);
-    ensure!(result["failed"] != true, "{output:.1000}");
+    ensure!(result["failed"] != true && result["msg"] != "there is no forecast", "{output:.1000}");
     Ok(elapsed)
 }
 
@@ -84,26 +86,47 @@ fn preflight(count: u32) -> Result<Duration> {
     timed(&pve_preflight::MODULE, pve_preflight::run, &Fake::standalone("pve1", "10.88.0.11"), &args)
 }
 
-/// Times `pve_ha` with every guest as a resource, and one rule that covers every tenth guest.
-fn high_availability(count: u32) -> Result<Duration> {
-    let fake =
-        Fake::member("pve1", "10.88.0.11", &golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"));
+/// Returns a member of a cluster with these numbers of nodes and of VMs on shared storage.
+fn member(node_count: u32, guest_count: u32) -> Result<Fake> {
+    let mut conf = CorosyncConf::parse(&golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve"))?;
+    for nodeid in 4..=node_count {
+        let links = [(0, format!("10.88.0.{}", 10 + nodeid))].into();
+        conf.upsert_node(&ConfNode { name: format!("pve{nodeid}"), nodeid, votes: 1, links });
+    }
+    let fake = Fake::member("pve1", "10.88.0.11", &conf.render());
     fake.answer("sendmail -bp", 0, "Mail queue is empty\n");
     fake.write("/etc/pve/storage.cfg", "nfs: nas\n\tserver x\n");
-    let ids = 100..100 + count;
     let guest = |id: u32| {
-        let node = format!("pve{}", 1 + id % 3);
+        let node = format!("pve{}", 1 + id % node_count);
         fake.write(
             &format!("/etc/pve/nodes/{node}/qemu-server/{id}.conf"),
             format!("memory: 2048\nscsi0: nas:{id}/a.qcow2\n"),
         );
         (id.to_string(), json!({ "node": node, "type": "qemu", "version": 1 }))
     };
-    fake.write("/etc/pve/.vmlist", json!({ "ids": ids.clone().map(guest).collect::<Value>() }).to_string());
+    let guests: Value = (100..100 + guest_count).map(guest).collect();
+    fake.write("/etc/pve/.vmlist", json!({ "ids": guests }).to_string());
     // The fake pmxcfs updates its derived files when the first program runs, so trigger that before timing.
     gather(&fake.node(), Duration::from_secs(1));
-    let resources: Vec<_> = ids.map(|id| format!("vm:{id}")).collect();
-    let rule = json!({ "name": "near", "resources": resources.iter().step_by(10).collect::<Vec<_>>(), "nodes": ["pve1", "pve2"], "strict": true });
+    Ok(fake)
+}
+
+/// Times the forecast for 32 nodes, with every guest as an HA resource.
+fn forecast(count: u32) -> Result<Duration> {
+    let fake = member(32, count)?;
+    let resources: String = (100..100 + count).map(|id| format!("vm: {id}\n\n")).collect();
+    fake.write("/etc/pve/ha/resources.cfg", resources);
+    let capacity = |number| json!({ "node": format!("pve{number}"), "memory_available": 1 << 20 });
+    let args = json!({ "nodes": (1..=32).map(capacity).collect::<Value>() });
+    timed(&pve_protection_info::MODULE, pve_protection_info::run, &fake, &args)
+}
+
+/// Times `pve_ha` with every guest as a resource, and one rule that covers every tenth guest.
+fn high_availability(count: u32) -> Result<Duration> {
+    let fake = member(3, count)?;
+    let resources: Vec<_> = (100..100 + count).map(|id| format!("vm:{id}")).collect();
+    let members: Vec<_> = resources.iter().step_by(10).collect();
+    let rule = json!({ "name": "near", "resources": members, "nodes": ["pve1", "pve2"], "strict": true });
     let args = json!({ "cluster_name": "oracle", "resources": resources, "rules": [rule] });
     timed(&pve_ha::MODULE, pve_ha::run, &fake, &args)
 }
