@@ -179,7 +179,9 @@ impl<'a> Story<'a> {
         let node = format!("pve_remove={}", self.name(FIRST));
         self.play("remove", "remove", &["-e", &node, "-e", "pve_leave_migrate=true"])?.succeed()?;
         self.members.retain(|index| *index != FIRST);
-        self.deploy("drift", &DRIFT_ARGS)?.succeed().map(drop)
+        // Only /etc/hosts and the firewall rules still have the node, until `site` runs with the new inventory.
+        let preview = self.deploy("preview", &["--check"])?.succeed()?;
+        ensure_shows(&preview, &["Planned: by sddc.pve.site\n"])
     }
 
     fn replace(&mut self) -> Result<()> {
