@@ -96,6 +96,12 @@ pub fn move_to(node: &Node, sid: &str, target: &str, timeout: Duration) -> anyho
     node.run_ok(&Cmd::new("ha-manager", [verb, sid, target], timeout)).map(drop)
 }
 
+/// Returns the guest ID in a resource ID such as `vm:100`.
+pub fn vmid_of(sid: &str) -> anyhow::Result<u32> {
+    let vmid = sid.split_once(':').and_then(|(_, vmid)| vmid.parse().ok());
+    vmid.ok_or_else(|| anyhow::anyhow!("{sid:?} is not the ID of an HA resource"))
+}
+
 /// Changes the configuration of a resource, with options such as `["--state", "stopped"]`.
 pub fn set(node: &Node, sid: &str, options: &[&str], timeout: Duration) -> anyhow::Result<()> {
     node.run_ok(&Cmd::new("ha-manager", [&["set", sid], options].concat(), timeout)).map(drop)

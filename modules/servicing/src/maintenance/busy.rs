@@ -38,3 +38,27 @@ pub(super) fn is_guest_busy(node: &Node, own_name: &str, vmid: u32) -> anyhow::R
     Ok(jobs.any(|replica| replica.job.vmid == vmid && replica.may_have_blocked_migration(node))
         || tasks::running(node)?.iter().any(|task| !task.is_migration() && task.may_hold_lock(vmid)))
 }
+
+/// Describes what keeps a member from migrating these guests now. A migration waits only ten seconds for the lock that a
+/// replication job holds. The tasks of another member are not known.
+pub(super) fn lock_holders(
+    node: &Node,
+    own_name: &str,
+    member: &str,
+    vmids: &[u32],
+) -> anyhow::Result<Vec<String>> {
+    let mut jobs = replicas::jobs(node)?;
+    jobs.retain(|job| job.is_enabled && vmids.contains(&job.vmid));
+    let mut tasks = Vec::new();
+    if member == own_name {
+        let local = replicas::local(node, own_name)?;
+        jobs.retain(|job| local.iter().any(|replica| replica.job.id == job.id && replica.is_running));
+        tasks = tasks::running(node)?;
+        tasks.retain(|task| !task.is_migration() && vmids.iter().any(|vmid| task.may_hold_lock(*vmid)));
+    } else if !jobs.is_empty() {
+        let states = replicas::states_on(node, member)?;
+        jobs.retain(|job| states.for_job(job).pid.is_some());
+    }
+    let jobs = jobs.iter().map(|job| format!("replication job {} on {member}", job.id));
+    Ok(tasks.iter().map(Task::to_string).chain(jobs).collect())
+}

@@ -176,7 +176,7 @@ fn check_failed_migrations(
         if failures.contains_key(&attempt) {
             continue;
         }
-        let vmid = sid.rsplit(':').next().and_then(|number| number.parse().ok()).unwrap_or_default();
+        let vmid = ha_manager::vmid_of(&sid)?;
         failures.insert(attempt, (!busy::is_guest_busy(node, own_name, vmid)?).then(|| sid.clone()));
         ensure!(
             failures.values().flatten().filter(|other| **other == sid).count() < MAX_FAILED_MIGRATIONS,

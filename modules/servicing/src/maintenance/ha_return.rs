@@ -1,21 +1,20 @@
 //! Sees to it that HA's guests return to a node after its maintenance. HA tries only once, and forgets the node even if
 //! that attempt fails (PVE/HA/Manager.pm, `next_state_started`).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
-use host::{Node, Progress};
-use observe::replicas;
+use host::Progress;
 use operation::Run;
 use tools::ha_manager::{self, Status};
 use tools::lrm::ManagerStatus;
 
-use super::{POLL_INTERVAL, Record, Request, TOOL_TIMEOUT};
+use super::reinstatement::cannot_return_message;
+use super::{POLL_INTERVAL, Record, Request, TOOL_TIMEOUT, busy, ha_migration};
 
 /// How long HA must be idle to count as stable. This is longer than one ten-second cycle of the HA manager.
 const IDLE_PERIOD: Duration = Duration::from_secs(12);
-/// How often a move is requested again. Each attempt restarts a container.
-const RETRIES: usize = 2;
 
 /// Adds the resources that HA will move back to the record, and waits until their replication is not in the way.
 pub(super) fn prepare(run: &mut Run<'_>, own_name: &str, record: &mut Record) -> anyhow::Result<()> {
@@ -27,7 +26,7 @@ pub(super) fn prepare(run: &mut Run<'_>, own_name: &str, record: &mut Record) ->
         record.ha_guests.extend(sids);
         record.save(run.node, own_name)?;
     }
-    await_replication(run, &status, &running_elsewhere(&status, own_name, &record.ha_guests))
+    await_replication(run, own_name, &running_elsewhere(&status, own_name, &record.ha_guests))
 }
 
 /// Waits until the node has left maintenance mode, and no resource is moving: anywhere, or only on that node.
@@ -58,81 +57,65 @@ pub(super) fn complete(run: &mut Run<'_>, request: &Request) -> anyhow::Result<(
     let own_name = &request.own;
     let record = Record::load_for(run.node, own_name, request.is_temporary)?;
     let Some(mut record) = record.filter(|record| !record.ha_guests.is_empty()) else { return Ok(()) };
-    for attempt in 0..=RETRIES {
-        let (manager, status) = (ManagerStatus::read(run.node)?, ha_manager::status(run.node, TOOL_TIMEOUT)?);
-        // HA remembers the node for as long as it has not tried.
-        let (kept_away, failed): (Vec<String>, Vec<String>) =
-            running_elsewhere(&status, own_name, &record.ha_guests)
-                .into_iter()
-                .partition(|sid| manager.maintenance_node_of(sid) == Some(own_name));
-        for guest in describe(&status, &kept_away) {
-            run.warn(format!("HA keeps {guest}, because of its rules or its option failback"));
-        }
-        record.ha_guests = failed;
-        record.save_or_remove(run.node, own_name)?;
-        if record.ha_guests.is_empty() {
-            break;
-        }
-        let guests = describe(&status, &record.ha_guests).join(", ");
-        ensure!(
-            attempt < RETRIES,
-            "{own_name} is back in service, but HA failed to move back {guests}: read the migration's task log on that \
-             node. Fix the cause and run again, or set pve_maintenance_return=false to leave the guests where they are"
-        );
-        run.warn(format!("HA failed to move back {guests}, and was asked to try again"));
-        run.step("move the guests of high availability back", |run| {
-            await_replication(run, &status, &record.ha_guests)?;
-            for sid in &record.ha_guests {
-                ha_manager::move_to(run.node, sid, own_name, TOOL_TIMEOUT)?;
-            }
-            await_idle(run, own_name, true).map(|()| ((), "no HA guest is moving".to_owned()))
-        })?;
+    let (manager, status) = (ManagerStatus::read(run.node)?, ha_manager::status(run.node, TOOL_TIMEOUT)?);
+    let mut failed = running_elsewhere(&status, own_name, &record.ha_guests);
+    // HA remembers the node for as long as it has not tried.
+    for (sid, host) in failed.extract_if(.., |(sid, _)| manager.maintenance_node_of(sid) == Some(own_name)) {
+        run.warn(format!("HA keeps {sid} on {host}, because of its rules or its option failback"));
     }
-    Ok(())
+    record.ha_guests.clear();
+    let mut errors = Vec::new();
+    for (sid, host) in &failed {
+        run.warn(format!("HA failed to move back {sid} on {host}, and was asked to try again"));
+        let result = run.step(&format!("migrate {sid} to {own_name}"), |run| {
+            run.with_deadline_suspended(|run, timeout| {
+                ha_migration::migrate(run.node, own_name, sid, host, own_name, timeout)
+            })?;
+            Ok(((), format!("the guest is on {own_name}")))
+        });
+        if let Err(error) = result {
+            record.ha_guests.push(sid.clone());
+            errors.push(format!("{error:#}"));
+        }
+    }
+    record.save_or_remove(run.node, own_name)?;
+    ensure!(errors.is_empty(), "{own_name} is back in service, but {}", cannot_return_message(&errors));
+    if failed.is_empty() { Ok(()) } else { await_idle(run, own_name, true) }
 }
 
-fn running_elsewhere(status: &Status, own_name: &str, sids: &[String]) -> Vec<String> {
-    let is_elsewhere = |sid: &&String| {
-        status.services.get(*sid).is_some_and(|(node, state)| node != own_name && state == "started")
+/// Returns those of the resources that are running on another node, each with that node.
+fn running_elsewhere(status: &Status, own_name: &str, sids: &[String]) -> Vec<(String, String)> {
+    let locate = |sid: &String| {
+        let (host, state) = status.services.get(sid)?;
+        (host != own_name && state == "started").then(|| (sid.clone(), host.clone()))
     };
-    sids.iter().filter(is_elsewhere).cloned().collect()
+    sids.iter().filter_map(locate).collect()
 }
 
-fn describe(status: &Status, sids: &[String]) -> Vec<String> {
-    sids.iter().filter_map(|sid| Some(format!("{sid} on {}", status.services.get(sid)?.0))).collect()
-}
-
-/// Waits for the running jobs of these resources. A migration waits only ten seconds for the lock that a job holds, and
-/// the jobs to a node that was off have much to catch up on.
-fn await_replication(run: &mut Run<'_>, status: &Status, sids: &[String]) -> anyhow::Result<()> {
+/// Waits for the running jobs of these resources, which are given with their nodes. The jobs to a node that was off have
+/// much to catch up on.
+fn await_replication(
+    run: &mut Run<'_>,
+    own_name: &str,
+    resources: &[(String, String)],
+) -> anyhow::Result<()> {
+    let mut vmids_by_host = BTreeMap::<&str, Vec<u32>>::new();
+    for (sid, host) in resources {
+        vmids_by_host.entry(host).or_default().push(ha_manager::vmid_of(sid)?);
+    }
     let mut unknown = None;
     run.deadline.wait(run.node, "the replication of the HA guests to finish", POLL_INTERVAL, || {
-        let running = running_jobs(run.node, status, sids).unwrap_or_else(|error| {
-            unknown = Some(error);
-            Vec::new()
-        });
+        let mut running = Vec::new();
+        for (host, vmids) in &vmids_by_host {
+            match busy::lock_holders(run.node, own_name, host, vmids) {
+                Ok(holders) => running.extend(holders),
+                Err(error) => unknown = Some(error),
+            }
+        }
         Ok(if running.is_empty() { Progress::Done(()) } else { Progress::Pending(running.join(", ")) })
     })?;
     if let Some(error) = unknown {
         run.warn(format!("a replication run may be in the way of an HA guest's return: {error:#}"));
     }
     Ok(())
-}
-
-fn running_jobs(node: &Node, status: &Status, sids: &[String]) -> anyhow::Result<Vec<String>> {
-    let mut jobs = replicas::jobs(node)?;
-    jobs.retain(|job| job.is_enabled);
-    let mut running = Vec::new();
-    for member in status.nodes.keys() {
-        let hosted =
-            sids.iter().filter(|sid| status.services.get(*sid).is_some_and(|(node, _)| node == member));
-        let ids: Vec<u32> = hosted.filter_map(|sid| sid.rsplit(':').next()?.parse().ok()).collect();
-        let mut hosted_jobs = jobs.iter().filter(|job| ids.contains(&job.vmid)).peekable();
-        if hosted_jobs.peek().is_some() {
-            let states = replicas::states_on(node, member)?;
-            let active = hosted_jobs.filter(|job| states.for_job(job).pid.is_some());
-            running.extend(active.map(|job| format!("job {} on {member}", job.id)));
-        }
-    }
-    Ok(running)
 }

@@ -40,7 +40,8 @@ pub(super) fn migrate(
         );
         run.with_deadline_suspended(|run, timeout| {
             if is_managed {
-                return ha_migration::migrate(run.node, own_name, &guest, to, timeout);
+                let sid = guest.kind.sid(guest.vmid);
+                return ha_migration::migrate(run.node, own_name, &sid, own_name, to, timeout);
             }
             let started_at = run.node.monotonic();
             let output = migrate_with_retry(run.node, request, &guest, to, timeout)?;

@@ -259,5 +259,5 @@ fn migrate_through_ha(
         .with_context(|| {
             format!("the HA rules leave no node for {sid}: change its rules, and run this again")
         })?;
-    ha_migration::migrate(node, &request.own, &planned.guest(), to, timeout)
+    ha_migration::migrate(node, &request.own, &sid, &request.own, to, timeout)
 }

@@ -37,7 +37,7 @@ fn failed_move_is_requested_again() {
 fn move_that_keeps_failing_fails_the_run_and_the_next_run_tries_again() {
     let fake = away(3, true);
     let msg = call(&fake, args("absent"))["msg"].to_string();
-    assert!(msg.contains("pve3 is back in service, but HA failed to move back vm:102 on pve1"), "{msg}");
+    assert!(msg.contains("pve3 is back in service, but HA has not moved vm:102 from pve1 to pve3"), "{msg}");
     assert!(!call(&fake, args("absent")).contains_key("failed"));
     assert_eq!(fake.machine().guests.managed["vm:102"], "pve3");
 }
@@ -75,4 +75,22 @@ fn maintenance_mode_ends_only_after_the_running_replication() {
     let calls = fake.calls();
     let earlier = calls.iter().take_while(|line| !line.contains("node-maintenance disable"));
     assert_eq!(earlier.filter(|line| line.contains("pve-replication-state.json")).count(), 4, "{calls:?}");
+}
+
+#[test]
+fn replication_that_keeps_taking_the_lock_earns_further_requests_but_not_endless_ones() {
+    for (succeeding, has_failed) in [(4, false), (0, true)] {
+        let fake = away(succeeding, true);
+        fake.write(formats::replication::JOBS, "local: 102-0\n\ttarget pve3\n");
+        let mut is_running = [true, false, false].into_iter().cycle();
+        fake.on(move |_, cmd| {
+            cmd.line().contains("pve-replication-state.json").then_some(())?;
+            let state = if is_running.next()? { json!({"pid": 7}) } else { json!({}) };
+            let stdout = json!({"102": {"local/pve3": state}}).to_string();
+            Some(Ok(host::Output { code: Some(0), stdout, stderr: String::new() }))
+        });
+        let result = call(&fake, args("absent"));
+        assert_eq!(result.contains_key("failed"), has_failed, "{result:?}");
+        assert_eq!(fake.calls().iter().filter(|line| line.contains("ha-manager migrate")).count(), 4);
+    }
 }
