@@ -2,6 +2,7 @@
 //! unaffected, and each joins under its previous node ID. This module performs no I/O.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use formation::join::check::node_problems;
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress};
@@ -69,6 +70,16 @@ pub fn plan(
             (None, Some(_)) if membership_state.online.contains(name) => {
                 problems.push(format!("the previous installation of {name} is still online: power it off"));
             }
+            (None, Some(join)) if join.links.iter().any(is_named) => {
+                problems.extend(join.links.iter().filter(|link| is_named(link)).map(|link| {
+                    format!(
+                        "{name}: corosync.conf has the host name {:?} for its link {}, but a node joins only with IP addresses: \
+                         on a member, replace that name with its address in /etc/pve/corosync.conf, increase config_version in \
+                         the same edit, and run this again",
+                        link.address, link.number
+                    )
+                }));
+            }
             (None, Some(join)) => {
                 problems.extend(join_problems(
                     facts,
@@ -91,6 +102,10 @@ pub fn plan(
         ));
     }
     if problems.is_empty() { Ok(joins) } else { Err(problems) }
+}
+
+fn is_named(link: &LinkAddress) -> bool {
+    link.address.parse::<IpAddr>().is_err()
 }
 
 /// Describes how a node is reinstated, given its entry in corosync.conf and the Ceph release of its daemons.

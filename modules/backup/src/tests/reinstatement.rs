@@ -66,6 +66,19 @@ fn unsuitable_node_is_refused_with_the_specific_reason() {
 }
 
 #[test]
+fn link_with_a_host_name_is_refused_with_the_edit_that_helps() {
+    let conf = three_node_conf().replace("ring0_addr: 10.88.0.12", "ring0_addr: corosync2");
+    let fake = Fake::member("pve1", "10.88.0.11", &conf);
+    fake.machine().online = Some(["pve1", "pve3"].map(str::to_owned).into());
+    fake.machine().start("pve-cluster.service");
+    let nodes = desired_nodes(&[&fake, &fresh_node(2)]);
+    let request = Request { nodes: &nodes, names: &["pve2".to_owned()], forks: 5 };
+    let problems = plan(nodes[0].facts().unwrap(), &BTreeSet::new(), &request).unwrap_err();
+    assert_eq!(problems.len(), 1, "{problems:?}");
+    assert!(problems[0].contains("host name \"corosync2\" for its link 0"), "{problems:?}");
+}
+
+#[test]
 fn only_the_old_keys_of_the_specified_members_are_revoked() {
     let fake = member();
     let remaining_keys =

@@ -48,7 +48,8 @@ fn interrupted_runs(node: &Node, own_name: &str) -> anyhow::Result<Option<Findin
         return Ok(None);
     }
     let threats = zfs_transfers::threats_to(node, own_name, &guests)?;
-    let hint = "do not end those processes in another order or with another signal";
+    let hint =
+        "run that command unchanged, because with another order or signal Proxmox VE rolls the disk back";
     (!threats.is_empty()).then(|| Finding::failed(threats.join("; "), hint)).transpose()
 }
 
