@@ -50,7 +50,8 @@ pub(super) fn after_comparison(
             )]
         }
         Verdict::Ambiguous(reason) => {
-            let choice = if can_fail_over { format!(". To choose a replica, {}", fail_over(guest)) } else { String::new() };
+            let has_choice = can_fail_over && !comparison.replicas.is_empty();
+            let choice = if has_choice { format!(". To choose a replica, {}", fail_over(guest)) } else { String::new() };
             vec![format!("{held}, because it is unknown which copy of its disks is the newest: {reason}{choice}. {MANUAL}")]
         }
     }

@@ -167,6 +167,23 @@ fn a_reinstated_node_with_outdated_disks_neither_starts_nor_replicates_them() {
 }
 
 #[test]
+fn mixed_disks_without_a_replica_lead_to_the_manual_and_not_to_a_failover() {
+    let fake = member();
+    fake.machine().guests.running.clear();
+    Hold { awaits_user: true, ..Hold::default() }.activate(&fake.node()).unwrap();
+    fake.write(VM_100, "onboot: 1\nscsi0: first:vm-100-disk-0\nscsi1: first:vm-100-disk-1\n");
+    fake.answer("pvesm status", 0, "first zfspool active 9 9 9 1%\n");
+    let content = r#"[{"volid": "first:vm-100-disk-0"}, {"volid": "first:vm-100-disk-1"}]"#;
+    fake.answer("pvesh get /nodes/pve1/storage/first/content --output-format json", 0, content);
+    fake.write(REPLICATION, DISABLED);
+    let second = "tank/vm-100-disk-1\t0\t4\ntank/vm-100-disk-1@__replicate_100-0_2__\t512\t5\n";
+    with_zfs(&fake, [&format!("{REPLICA_DATASETS}{second}"), "tank\t9\t1\n", ""]);
+    let warnings = start(&fake, &[])["warnings"].to_string();
+    assert!(warnings.contains("from different replication runs. See "), "{warnings}");
+    assert_eq!(running(&fake), [0; 0]);
+}
+
+#[test]
 fn jobs_of_a_guest_with_a_missing_disk_stay_enabled_only_if_they_cannot_run() {
     let enabled = "local: 100-0\n\ttarget pve2\n\n";
     let later = format!("{REPLICA_DATASETS}tank/vm-100-disk-0@__replicate_100-0_2__\t512\t4\n");
