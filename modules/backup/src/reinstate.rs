@@ -8,6 +8,7 @@ use formation::join::check::node_problems;
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress};
 use formats::facts::{ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
+use formats::package_version;
 use observe::membership_state::MembershipState;
 use serde::Serialize;
 
@@ -145,14 +146,8 @@ pub fn join_problems(facts: &NodeFacts, links: &[LinkAddress], major: Option<u32
 
 /// Returns a warning if a freshly installed node has an older pve-manager than the cluster had.
 pub fn outdated_warning(facts: &NodeFacts, cluster_version: &str) -> Option<String> {
-    let numbers = |version: &str| {
-        version
-            .split(['.', '-', '~', '+'])
-            .map_while(|component| component.parse::<u32>().ok())
-            .collect::<Vec<_>>()
-    };
     let node_version = &facts.version.as_ref()?.manager;
-    (numbers(node_version) < numbers(cluster_version)).then(|| {
+    package_version::compare(node_version, cluster_version).is_lt().then(|| {
         format!(
             "{} runs Proxmox VE {node_version}, but the cluster ran {cluster_version}. A VM with a newer machine version will not \
              start on this node: update the node first",

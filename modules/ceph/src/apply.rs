@@ -7,6 +7,7 @@ use anyhow::ensure;
 use formats::apt_sources;
 use formats::ceph::{DesiredOsd, DesiredPool, Status};
 use formats::disk::Disk;
+use formats::package_version;
 use formats::storages::LocalCeph;
 use host::{Cmd, Node, Progress, SecretString};
 use operation::Run;
@@ -236,7 +237,7 @@ fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {
     // passed to `pveceph`.
     if let Some(requested) = request.version.as_deref().and_then(release::number) {
         ensure!(
-            release::major(&version) == Some(requested),
+            package_version::major(&version) == Some(requested),
             "apt has installed Ceph {version} instead of the requested release {requested}: find the package source \
              that provides it with \"apt-cache policy ceph-osd\", and remove that source before any Ceph daemon is \
              created on this node"

@@ -35,7 +35,7 @@ const BOOTSTRAP_KEYRING: &str = "/var/lib/ceph/bootstrap-osd/ceph.keyring";
 const CLUSTER_FILES: [&str; 7] = [
     keys::JOURNAL,
     BOOTSTRAP_KEYRING,
-    "/etc/ceph/ceph.conf",
+    ceph::LOCAL_CONF,
     "/etc/pve/ceph/ceph.client.crash.keyring",
     "/etc/pve/priv/ceph.mon.keyring",
     "/etc/pve/priv/ceph.client.admin.keyring",

@@ -3,20 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::ceph::{CephFacts, GlobalConf, Status, default_pool_size, parse_conf};
+use formats::ceph::{CephFacts, GlobalConf, Status};
 use formats::disk::Disk;
 use formats::inventory::node_name;
+use formats::package_version;
 use host::Node;
 use serde_json::{Value, json};
 use tools::{ceph, disks, names, network, packages, time_sync};
 
-use super::{CONF, ceph_json, config_keys, firewall, keys, osds};
+use super::{LOCAL_CONF, ceph_json, config_keys, firewall, keys, osds};
 
 /// The packages that a Ceph node needs (PVE/CLI/pveceph.pm, `install`). `ceph-common` is omitted because every Proxmox
 /// VE node has it.
 const PACKAGES: [&str; 5] = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"];
-
-const LOCAL_CONF: &str = "/etc/ceph/ceph.conf";
 
 /// Gathers all Ceph facts. `timeout` applies to each command. Listing the disks involves reading from them.
 pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
@@ -37,7 +36,7 @@ pub fn gather(node: &Node, timeout: Duration) -> anyhow::Result<CephFacts> {
         |pool: osds::Pool| (pool.name, if pool.domain == "host" { pool.size } else { 0 });
     Ok(CephFacts {
         internal_replicas: internal_pools.into_iter().map(replicas_across_nodes).collect(),
-        default_replicas: node.pmxcfs().read(CONF)?.and_then(|text| default_pool_size(&text)),
+        default_replicas: ceph::conf(node)?.default_pool_size(),
         has_foreign_conf: node.exists(LOCAL_CONF) && !node.files().is_symlink(LOCAL_CONF),
         staged_keys: keys::staged(node)?,
         pools: pools.iter().map(|pool| pool.name.clone()).collect(),
@@ -73,15 +72,13 @@ fn stopped_without_disk(status: &Status, own_name: &str, disks: &[Disk]) -> Vec<
 pub(super) fn installed(node: &Node) -> anyhow::Result<(Option<String>, Vec<String>)> {
     let versions = packages::versions(node, &PACKAGES)?;
     let missing = PACKAGES.iter().filter(|name| !versions.contains_key(**name));
-    let version = versions
-        .get("ceph-osd")
-        .map(|version| version.split(['+', '-']).next().unwrap_or(version).to_owned());
+    let version = versions.get("ceph-osd").map(|version| package_version::release(version).to_owned());
     Ok((version, missing.map(|name| (*name).to_owned()).collect()))
 }
 
 /// Reads the `[global]` section of the cluster's ceph.conf.
 pub(super) fn conf(node: &Node) -> anyhow::Result<Option<GlobalConf>> {
-    Ok(node.pmxcfs().read(CONF)?.as_deref().and_then(parse_conf))
+    Ok(ceph::conf(node)?.global())
 }
 
 fn memory(node: &Node) -> anyhow::Result<u64> {

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use formats::firewall_file::{self, FirewallFile, Scope};
 use formats::network::Network;
 use host::{Node, Progress};
 use operation::Run;
@@ -14,8 +15,8 @@ use tools::pve_firewall::{self, HOST_IN, LOAD_TIMEOUT};
 
 /// The comment that identifies the rules added by this collection.
 const RULE_MARKER: &str = "# sddc.pve.ceph";
-/// The start of a rule that uses the Proxmox VE macro for the Ceph ports.
-const MACRO: &str = "IN Ceph(ACCEPT)";
+/// The action that uses the Proxmox VE macro for the Ceph ports.
+const MACRO: &str = "Ceph(ACCEPT)";
 
 /// Returns the sources from which Ceph traffic is allowed, or `None` if the firewall is disabled on this node.
 pub(super) fn allowed_sources(node: &Node) -> anyhow::Result<Option<Vec<String>>> {
@@ -30,20 +31,15 @@ pub(super) fn allowed_sources(node: &Node) -> anyhow::Result<Option<Vec<String>>
 /// A rule added by this collection still counts if it has been disabled with a leading "|", so that it is never
 /// re-enabled automatically.
 fn parse_sources(text: &str) -> Vec<String> {
-    let rule_options = |line: &str| {
-        let line = line.trim();
-        let is_disabled = line.starts_with('|') && line.ends_with(RULE_MARKER);
-        line.trim_start_matches(if is_disabled { "|" } else { "" }).strip_prefix(MACRO).map(str::to_owned)
-    };
     let mut allowed = Vec::new();
-    for options in text.lines().filter_map(rule_options) {
-        let tokens: Vec<&str> = options.split('#').next().unwrap_or_default().split_whitespace().collect();
-        let option_value =
-            |key: &str| tokens.iter().position(|token| *token == key).and_then(|index| tokens.get(index + 1));
-        match option_value("-source") {
+    for rule in FirewallFile::parse(Scope::Cluster, text).rules() {
+        if !rule.is_incoming(MACRO) || !rule.is_enabled && !rule.line.trim_end().ends_with(RULE_MARKER) {
+            continue;
+        }
+        match rule.options.get("source") {
             Some(sources) => allowed.extend(sources.split(',').map(str::to_owned)),
             // A rule that is limited to one interface or address does not cover all Ceph traffic.
-            None if tokens.iter().all(|token| !token.starts_with('-') || *token == "-log") => {
+            None if rule.options.keys().all(|name| *name == "log") => {
                 allowed.extend(["0.0.0.0/0".to_owned(), "::/0".to_owned()]);
             }
             None => {}
@@ -83,7 +79,7 @@ pub(super) fn open(run: &Run<'_>, networks: &[Network]) -> anyhow::Result<()> {
         let _lock = ClusterLock::acquire(run.node, pve_firewall::LOCK, deadline)?;
         pve_firewall::edit(run.node, |text| {
             let missing = blocked_networks(networks, &parse_sources(text));
-            pve_firewall::with_rules_added(text, RULE_MARKER, missing.iter().map(rule).collect())
+            firewall_file::with_rules_added(text, missing.iter().map(rule).collect())
         })?;
     }
     let description = "the firewall to allow Ceph traffic (\"pve-firewall compile\" shows why /etc/pve/firewall/cluster.fw is not \
@@ -97,7 +93,7 @@ pub(super) fn open(run: &Run<'_>, networks: &[Network]) -> anyhow::Result<()> {
 }
 
 fn rule(network: &Network) -> String {
-    format!("{MACRO} -source {network} {RULE_MARKER}")
+    format!("IN {MACRO} -source {network} {RULE_MARKER}")
 }
 
 /// Returns the first network whose rule has been added by this collection but is not loaded yet.
@@ -129,12 +125,12 @@ fn is_loaded(node: &Node, network: &Network) -> anyhow::Result<bool> {
 /// Removes the rules added by this collection after Ceph has been destroyed.
 pub(super) fn close(run: &Run<'_>) -> anyhow::Result<()> {
     let text = run.node.pmxcfs().read(pve_firewall::PATH)?.unwrap_or_default();
-    if pve_firewall::marked_rules(&text, RULE_MARKER).is_empty() {
+    if firewall_file::marked_rules(&text, RULE_MARKER).is_empty() {
         return Ok(());
     }
     let _lock =
         ClusterLock::acquire(run.node, pve_firewall::LOCK, run.deadline.within(run.node, LOAD_TIMEOUT))?;
-    pve_firewall::edit(run.node, |text| pve_firewall::with_rules_replaced(text, RULE_MARKER, &[]))
+    pve_firewall::edit(run.node, |text| firewall_file::with_rules_replaced(text, RULE_MARKER, &[]))
 }
 
 #[cfg(test)]

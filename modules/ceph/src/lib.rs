@@ -34,7 +34,7 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::ceph;
-use tools::ceph::CONF;
+use tools::ceph::{CONF, LOCAL_CONF};
 
 pub use missing::{Step, pending_steps};
 

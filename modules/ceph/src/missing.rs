@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::ceph::{DesiredOsd, DesiredPool, Status, default_pool_size};
+use formats::ceph::{DesiredOsd, DesiredPool, Status};
 use formats::disk::Disk;
 use formats::network::Network;
 use formats::storages::LocalCeph;
@@ -230,7 +230,7 @@ pub(super) fn pools(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>>
 fn ensure_single_replica_allowed(node: &Node, name: &str, existing: Option<&Value>) -> anyhow::Result<()> {
     let has_single_replica = match existing {
         Some(pool) => pool["size"] == 1,
-        None => node.pmxcfs().read(ceph::CONF)?.and_then(|text| default_pool_size(&text)) == Some(1),
+        None => ceph::conf(node)?.default_pool_size() == Some(1),
     };
     ensure!(
         has_single_replica

@@ -16,10 +16,9 @@ use tools::{ceph, services};
 use super::apply::wait_for_status;
 use super::facts::{installed, status};
 use super::missing::has_daemon;
-use super::{CONF, Service, ceph_json, keys, run_ceph};
+use super::{CONF, LOCAL_CONF, Service, ceph_json, keys, run_ceph};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(180);
-const LOCAL_CONF: &str = "/etc/ceph/ceph.conf";
 /// The order in which daemons are restored. Monitors come first because the other daemons depend on them.
 const RESTORE_ORDER: [&str; 4] = ["mon.", "mgr.", "mds.", "osd."];
 

@@ -4,15 +4,11 @@
 //! additional node therefore gets the same release as the other nodes, regardless of the default of `pveceph install`.
 
 use formats::ceph::CephFacts;
+use formats::package_version::major;
 
 /// Major version numbers and their names as `pveceph install --version` expects them (PVE/Ceph/Releases.pm).
 const RELEASE_NAMES: [(u32, &str); 6] =
     [(16, "pacific"), (17, "quincy"), (18, "reef"), (19, "squid"), (20, "tentacle"), (21, "umbrella")];
-
-/// Returns the major number of a version such as 19.2.3.
-pub(super) fn major(version: &str) -> Option<u32> {
-    version.split('.').next()?.parse().ok()
-}
 
 /// Returns the major number of a release given by the user, such as `squid`, `Squid`, `19` or `19.2`.
 pub fn number(text: &str) -> Option<u32> {

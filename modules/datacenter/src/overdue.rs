@@ -9,13 +9,12 @@ use formats::dates;
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
 use formats::jobs::{BackupJob, Selection};
-use formats::user_config::UserConfig;
+use formats::user_config::{self, UserConfig};
 use host::Node;
 use observe::storage_list;
 use tools::{calendar, tasks};
 
 use super::backup::{self, Backup};
-use crate::access;
 
 /// The grace period, in seconds, for a due job to start. The scheduler polls once a minute.
 const START_GRACE_SECS: u64 = 120;
@@ -88,7 +87,7 @@ fn jobs_with_guests(node: &Node, facts: &NodeFacts) -> anyhow::Result<Vec<(Backu
     for job in observe::backup_jobs(node)?.into_iter().filter(|job| job.is_enabled) {
         let mut pools = BTreeMap::new();
         if matches!(job.selection, Selection::Pool(_)) {
-            pools = UserConfig::parse(&node.read(access::USERS_FILE)?.unwrap_or_default()).pools;
+            pools = UserConfig::parse(&node.read(user_config::PATH)?.unwrap_or_default()).pools;
         }
         let is_covered = |vmid: &u32| match &job.selection {
             Selection::Pool(pool) => {

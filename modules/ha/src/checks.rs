@@ -9,9 +9,8 @@ use formats::check::Check;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
-use formats::network::Network;
 use formats::replication::Job;
-use formats::{ceph, timeouts, votequorum};
+use formats::{timeouts, votequorum};
 use host::Node;
 use observe::membership_state::MembershipState;
 use tools::mail::{self, MailState};
@@ -213,18 +212,7 @@ fn networks(subject: &Subject<'_>) -> anyhow::Result<Finding> {
                 .to_owned(),
         );
     }
-    let conf = subject
-        .node
-        .pmxcfs()
-        .read("/etc/pve/ceph.conf")?
-        .as_deref()
-        .and_then(ceph::parse_conf)
-        .unwrap_or_default();
-    let ceph_networks: Vec<Network> = [&conf.public_network, &conf.cluster_network]
-        .into_iter()
-        .flat_map(|list| list.split(','))
-        .filter_map(|network| network.trim().parse().ok())
-        .collect();
+    let ceph_networks = tools::ceph::conf(subject.node)?.networks();
     if !links.is_empty()
         && links.iter().all(|link| ceph_networks.iter().any(|network| network.contains(&link.address)))
     {

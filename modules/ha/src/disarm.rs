@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use formats::package_version;
 use host::paths::HA_DISARMED;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
 use operation::Deferred;
@@ -39,7 +40,7 @@ const ARM_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for quorum. A node that is without quorum for longer is unlikely to regain it soon.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 /// The first version of pve-ha-manager that can be disarmed.
-const MIN_VERSION: [u32; 3] = [5, 1, 3];
+const MIN_VERSION: &str = "5.1.3";
 
 /// The result of disarming HA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,17 +116,11 @@ pub fn disarm(node: &Node, lifetime: u64, deadline: Deadline) -> anyhow::Result<
 fn ensure_supported(node: &Node) -> anyhow::Result<()> {
     let version = packages::versions(node, &["pve-ha-manager"])?.remove("pve-ha-manager").unwrap_or_default();
     ensure!(
-        supports_disarming(&version),
-        "pve-ha-manager {version:?} cannot be disarmed (5.1.3 or later is required). Update it, or disarm HA \
+        package_version::is_at_least(&version, MIN_VERSION),
+        "pve-ha-manager {version:?} cannot be disarmed ({MIN_VERSION} or later is required). Update it, or disarm HA \
          manually: {DISARM_HINT}"
     );
     Ok(())
-}
-
-fn supports_disarming(version: &str) -> bool {
-    let numbers: Vec<u32> =
-        version.split(['.', '-', '~', '+']).map_while(|component| component.parse().ok()).collect();
-    numbers.as_slice() >= MIN_VERSION.as_slice()
 }
 
 fn mark_and_disarm(node: &Node, expires: u64, deadline: Deadline) -> anyhow::Result<()> {
@@ -333,23 +328,4 @@ pub fn arm_as_unit(node: &Node) -> anyhow::Result<String> {
     let mut lines = vec!["HA has been rearmed".to_owned()];
     lines.extend(frozen.into_iter().chain(awaiting_disks::after_arming(node)));
     Ok(lines.join("; "))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn disarming_is_supported_from_version_5_1_3() {
-        for (version, expected) in [
-            ("5.1.3", true),
-            ("5.2.0", true),
-            ("5.1.10-1", true),
-            ("5.1.2", false),
-            ("4.0.7", false),
-            ("", false),
-        ] {
-            assert_eq!(supports_disarming(version), expected, "{version}");
-        }
-    }
 }

@@ -9,11 +9,12 @@ use std::sync::OnceLock;
 
 use formation::credential::{self, seal};
 use formats::corosync_conf::CorosyncConf;
+use formats::package_version;
 use formats::{base64, certificate, pasted_text, pmxcfs};
 use host::https;
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
-use tools::{cfgtool, cmapctl, names, network, packages, quorumtool, services, ssh_keys, sshd, time_sync};
+use tools::{cfgtool, cmapctl, names, network, quorumtool, services, ssh_keys, sshd, time_sync};
 
 /// A parser's name, and a function that runs it and discards the result.
 type Parser = (&'static str, fn(&str));
@@ -54,7 +55,17 @@ const PARSERS: &[Parser] = &[
     ("a host key", |text| _ = ssh_keys::parse(text)),
     ("host keys to pin", |text| _ = ssh_keys::parse_pins(&[text.to_owned()])),
     ("a file of any encoding", |text| _ = pasted_text::decode(text.as_bytes())),
-    ("a version", |text| _ = packages::major(text)),
+    ("a version", |text| _ = package_version::major(text)),
+    ("two versions", |text| {
+        _ = text.split_once(' ').map(|(first, second)| package_version::compare(first, second))
+    }),
+    ("ceph.conf", |text| _ = formats::ceph_conf::CephConf::parse(text).public_addresses()),
+    ("cluster.fw", |text| _ = formats::firewall_file::with_rules_replaced(text, "#", &[String::new()])),
+    ("user.cfg", |text| _ = formats::user_config::UserConfig::parse(text)),
+    ("vzdump.cron", |text| {
+        _ = formats::vzdump_cron::CronJob::parse(&format!("vzdump {text}"))
+            .map(|job| job.edit(|_, _| String::new()))
+    }),
     ("base64", |text| _ = base64::decode(text)),
     ("a certificate", |text| _ = certificate::fingerprint_of_pem(text)),
     ("a certificate's expiry date", |text| _ = certificate::expiry_of_der(text.as_bytes())),

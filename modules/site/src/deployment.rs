@@ -53,7 +53,7 @@ pub(crate) fn compare(node: &Node, step: &mut Step<'_>) -> Result<Output, Failur
     let is_member =
         |node: &DesiredNode| node.facts().is_some_and(|facts| facts.state == ClusterState::Member);
     if nodes.iter().any(is_member) {
-        deployment.has_ceph = node.pmxcfs().exists("/etc/pve/ceph.conf")?;
+        deployment.has_ceph = node.pmxcfs().exists(tools::ceph::CONF)?;
         deployment.has_waiting_node = !ha::awaiting_disks::in_service(node)?.is_empty();
     }
     Ok(Output { deployment: Some(deployment), ..Output::default() })

@@ -7,9 +7,9 @@ use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::NodeFacts;
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
+use formats::package_version;
 use observe::membership_state::MembershipState;
 use repair::recovery::lost_members;
-use tools::packages;
 
 use crate::archive::Archive;
 use crate::{reinstate, subscription};
@@ -66,7 +66,7 @@ pub fn plan(archive: &Archive, request: &Request<'_>) -> Result<Plan, Vec<String
             request.own_name
         ));
     }
-    let major = packages::major(&archive.manifest.pve_manager);
+    let major = package_version::major(&archive.manifest.pve_manager);
     for conf_node in conf.nodes() {
         let inventory_node = request.nodes.iter().find(|node| node.name == conf_node.name);
         let Some((node, facts)) = inventory_node.and_then(|node| Some((node, node.facts()?))) else {

@@ -242,68 +242,9 @@ impl DesiredPool {
     }
 }
 
-/// Parses the `[global]` section of a ceph.conf, or returns `None` if it has neither an fsid nor monitors. A
-/// hand-written file might list only the monitors.
-pub fn parse_conf(text: &str) -> Option<GlobalConf> {
-    Some(parse_global(text)).filter(|conf| !conf.fsid.is_empty() || !conf.monitors.is_empty())
-}
-
-/// Parses the `[global]` section of a ceph.conf, even if it has neither an fsid nor monitors.
-pub fn parse_global(text: &str) -> GlobalConf {
-    let mut conf = GlobalConf::default();
-    for (key, value) in global_settings(text) {
-        match key.as_str() {
-            "fsid" => value.clone_into(&mut conf.fsid),
-            "public_network" => value.clone_into(&mut conf.public_network),
-            "cluster_network" => value.clone_into(&mut conf.cluster_network),
-            "mon_host" => {
-                let addresses = value.split([' ', ',', '\t']).filter(|address| !address.is_empty());
-                conf.monitors = addresses.map(str::to_owned).collect();
-            }
-            _ => {}
-        }
-    }
-    conf
-}
-
-/// Returns the default number of replicas for a new pool, if ceph.conf sets it. `pveceph init` writes this setting.
-pub fn default_pool_size(text: &str) -> Option<usize> {
-    global_settings(text).into_iter().rfind(|(key, _)| key == "osd_pool_default_size")?.1.parse().ok()
-}
-
-/// Returns the settings of the `[global]` section with normalised keys.
-fn global_settings(text: &str) -> Vec<(String, &str)> {
-    let (mut settings, mut section) = (Vec::new(), "");
-    for line in text.lines().map(str::trim) {
-        if let Some(heading) = line.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
-            section = heading.trim();
-        }
-        let Some((key, value)) = line.split_once('=').filter(|_| section == "global") else { continue };
-        // Ceph treats `mon host`, `mon-host` and `mon_host` as the same key (Ceph manual, "Configuring Ceph").
-        let key_parts: Vec<&str> = key.split([' ', '\t', '-', '_']).filter(|part| !part.is_empty()).collect();
-        settings.push((key_parts.join("_"), value.split([';', '#']).next().unwrap_or_default().trim()));
-    }
-    settings
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn generated_and_hand_written_ceph_conf_are_parsed() {
-        // As written by pve-manager 9.1.10.
-        let text = "[global]\n\tauth_client_required = cephx\n\tcluster_network = 10.89.0.0/24\n\tfsid = 4d2b8ef2\n\tmon_host = \
-                    10.88.0.11 10.88.0.12\n\tpublic_network = 10.88.0.0/24\n\n[client]\n\tkeyring = /x\n\tfsid = of no account\n";
-        let conf = parse_conf(text).unwrap();
-        assert_eq!((conf.fsid.as_str(), conf.public_network.as_str()), ("4d2b8ef2", "10.88.0.0/24"));
-        assert_eq!(conf.monitors, ["10.88.0.11", "10.88.0.12"]);
-        assert_eq!(parse_conf("[client]\n\tfsid = 1\n"), None);
-        // A hand-written file for an external Ceph cluster.
-        let handwritten =
-            parse_conf("[global]\nmon-host = 10.0.0.1\npublic  network = 10.0.0.0/24\n").unwrap();
-        assert_eq!((handwritten.monitors.len(), handwritten.public_network.as_str()), (1, "10.0.0.0/24"));
-    }
 
     #[test]
     fn osd_is_specified_as_a_path_or_a_mapping() {

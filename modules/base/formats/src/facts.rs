@@ -206,13 +206,6 @@ pub struct PveVersion {
     pub corosync: Option<String>,
 }
 
-/// Returns the major, minor and patch number of a Proxmox package version, such as `9.2.41+build1` or `7.4-3`. Missing
-/// numbers are 0.
-pub fn version_numbers(version: &str) -> [u32; 3] {
-    let mut numbers = version.split(['.', '-', '~', '+']).map_while(|number| number.parse().ok()).fuse();
-    std::array::from_fn(|_| numbers.next().unwrap_or(0))
-}
-
 /// An IP address configured on a node.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Address {

@@ -175,7 +175,7 @@ pub enum ConfigSection {
 /// Returns whether this version of pve-manager keeps a guest's unique ID when it writes the guest's configuration.
 /// Proxmox VE does not migrate a guest with such an ID to a node that would drop it (PVE/GuestIdentity.pm).
 pub fn keeps_uid(manager_version: &str) -> bool {
-    crate::facts::version_numbers(manager_version) >= [9, 2, 33]
+    crate::package_version::is_at_least(manager_version, "9.2.33")
 }
 
 /// The configuration keys for disks, without their numeric suffix.

@@ -4,6 +4,8 @@
 //! requests create the same group, only one succeeds (PVE/API2/Group.pm, under `lock_user_config`). The lock is
 //! therefore a group without members or permissions.
 
+use crate::user_config::UserConfig;
+
 const GROUP_PREFIX: &str = "sddc-pve-join-";
 const COMMENT_TEXT: &str = " is joining the cluster. This group is obsolete after the Unix time ";
 
@@ -28,14 +30,10 @@ impl JoinLock {
         (lock.group() == group).then_some(lock)
     }
 
-    /// Returns all join locks in the content of /etc/pve/user.cfg, where groups have the form
-    /// `group:NAME:MEMBERS:COMMENT:`.
+    /// Returns all join locks in the content of user.cfg.
     pub fn parse_all(user_config: &str) -> Vec<Self> {
-        let parse_line = |line: &str| match line.split(':').collect::<Vec<_>>()[..] {
-            ["group", group, _, comment, ..] => Self::parse(group, comment),
-            _ => None,
-        };
-        user_config.lines().filter_map(parse_line).collect()
+        let groups = UserConfig::parse(user_config).groups;
+        groups.iter().filter_map(|(name, group)| Self::parse(name, &group.comment)).collect()
     }
 
     /// Creates the lock that follows the given ones.

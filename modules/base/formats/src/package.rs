@@ -1,17 +1,55 @@
-//! Package specifications as accepted by apt-get(8): a real or virtual package name with an optional architecture,
-//! version or release.
+//! The packages in dpkg's status file, and package specifications as accepted by apt-get(8): a real or virtual package
+//! name with an optional architecture, version or release.
 
-/// An installed package according to the dpkg status file.
+use crate::package_version;
+
+/// A package in dpkg's status file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct InstalledPackage<'t> {
+pub struct Package<'t> {
     /// The package name.
     pub name: &'t str,
-    /// The installed version.
+    /// The version.
     pub version: &'t str,
-    /// The architecture, or `all`.
-    pub architecture: &'t str,
-    /// The virtual packages that this package provides.
-    pub provides: Vec<&'t str>,
+    /// The state, such as `installed`, `unpacked` or `config-files` (dpkg(1), "Package states").
+    pub state: &'t str,
+    /// Whether the package is on hold, so that apt does not update it.
+    pub is_held: bool,
+    architecture: &'t str,
+    /// The virtual packages, as in `time-daemon (= 1), ntp-client`.
+    provides: &'t str,
+}
+
+impl<'t> Package<'t> {
+    /// Parses dpkg's status file, in which a removed package keeps its paragraph.
+    pub fn parse_all(status: &'t str) -> Vec<Self> {
+        let mut packages: Vec<Self> = Vec::new();
+        // The file is about a megabyte in size, so lines are filtered by their first byte.
+        let lines = status.lines().filter(|line| line.starts_with(['P', 'S', 'V', 'A']));
+        for (key, value) in lines.filter_map(|line| line.split_once(':')) {
+            let value = value.trim();
+            match (key, packages.last_mut()) {
+                ("Package", _) => packages.push(Self { name: value, ..Self::default() }),
+                ("Version", Some(package)) => package.version = value,
+                ("Architecture", Some(package)) => package.architecture = value,
+                ("Provides", Some(package)) => package.provides = value,
+                ("Status", Some(package)) => {
+                    package.is_held = value.starts_with("hold ");
+                    package.state = value.rsplit(' ').next().unwrap_or_default();
+                }
+                _ => {}
+            }
+        }
+        packages
+    }
+
+    /// Returns whether the package is unpacked and configured.
+    pub fn is_installed(&self) -> bool {
+        self.state == "installed"
+    }
+
+    fn provides(&self, name: &str) -> bool {
+        self.provides.split(',').any(|entry| entry.trim().split([' ', ':']).next() == Some(name))
+    }
 }
 
 /// The specification of a requested package.
@@ -36,13 +74,11 @@ enum VersionConstraint<'t> {
 
 /// Whether a requested package is installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InstallState<'t> {
+pub enum InstallState {
     /// A matching package is installed.
     Installed,
     /// No matching package is installed.
     Missing,
-    /// The package matches if the installed version (first) is not older than the required version (second).
-    InstalledIfAtLeast(&'t str, &'t str),
     /// Only apt can determine whether the package is installed.
     Unknown,
 }
@@ -67,7 +103,7 @@ impl<'t> PackageSpec<'t> {
     }
 
     /// Determines whether one of the installed packages satisfies the specification.
-    pub fn install_state(&self, installed: &[InstalledPackage<'t>]) -> InstallState<'t> {
+    pub fn install_state(&self, installed: &[Package<'_>]) -> InstallState {
         // Only apt can expand a pattern.
         if self.constraint == VersionConstraint::Release || self.name.contains(['*', '?', '^', '$']) {
             return InstallState::Unknown;
@@ -75,24 +111,20 @@ impl<'t> PackageSpec<'t> {
         let package = installed.iter().find(|candidate| {
             candidate.name == self.name && self.matches_architecture(candidate.architecture)
         });
-        match (self.constraint, package) {
-            (VersionConstraint::Any | VersionConstraint::Release, Some(_)) => InstallState::Installed,
-            (VersionConstraint::Any | VersionConstraint::Release, None) => {
-                let is_provider = |candidate: &&InstalledPackage<'_>| candidate.provides.contains(&self.name);
-                installed.iter().find(is_provider).map_or(InstallState::Missing, |_| InstallState::Installed)
+        let is_match = match (self.constraint, package) {
+            (VersionConstraint::Any | VersionConstraint::Release, _) => {
+                package.is_some() || installed.iter().any(|candidate| candidate.provides(self.name))
             }
-            (VersionConstraint::Version(requested), Some(candidate)) => {
-                let is_match = match requested.strip_suffix('*') {
-                    Some(prefix) => candidate.version.starts_with(prefix),
-                    None => candidate.version == requested,
-                };
-                if is_match { InstallState::Installed } else { InstallState::Missing }
+            (VersionConstraint::Version(requested), Some(candidate)) => match requested.strip_suffix('*') {
+                Some(prefix) => candidate.version.starts_with(prefix),
+                None => candidate.version == requested,
+            },
+            (VersionConstraint::AtLeast(minimum), Some(candidate)) => {
+                package_version::is_at_least(candidate.version, minimum)
             }
-            (VersionConstraint::AtLeast(requested), Some(candidate)) => {
-                InstallState::InstalledIfAtLeast(candidate.version, requested)
-            }
-            (VersionConstraint::Version(_) | VersionConstraint::AtLeast(_), None) => InstallState::Missing,
-        }
+            (VersionConstraint::Version(_) | VersionConstraint::AtLeast(_), None) => false,
+        };
+        if is_match { InstallState::Installed } else { InstallState::Missing }
     }
 
     /// Strips any minimum version from a specification, because apt-get does not accept one.
@@ -113,14 +145,10 @@ mod tests {
 
     #[test]
     fn installed_package_matches_every_notation_that_apt_accepts() {
-        let chrony = InstalledPackage {
-            name: "chrony",
-            version: "4.6.1-3",
-            architecture: "amd64",
-            provides: vec!["time-daemon"],
-        };
-        let installed =
-            [chrony, InstalledPackage { name: "tzdata", architecture: "all", ..InstalledPackage::default() }];
+        let installed = Package::parse_all(
+            "Package: chrony\nStatus: hold ok installed\nArchitecture: amd64\nVersion: 4.6.1-3\nProvides: ntp-client, \
+             time-daemon (= 1)\nDescription: of\n Version: 9\n\nPackage: tzdata\nArchitecture: all\n",
+        );
         let state = |text| PackageSpec::parse(text).install_state(&installed);
         for text in [
             "chrony",
@@ -131,18 +159,25 @@ mod tests {
             "chrony=4.6*",
             "chrony=4.6.1-3",
             "chrony:amd64=4.6*",
+            "chrony>=4.5",
         ] {
             assert_eq!(state(text), InstallState::Installed, "{text}");
         }
-        for text in
-            ["ntp", "chron", "chrony:i386", "chrony=4.5*", "chrony=4.6.1", "time-daemon=4.6*", "ntp>=1"]
-        {
+        for text in [
+            "ntp",
+            "chron",
+            "chrony:i386",
+            "chrony=4.5*",
+            "chrony=4.6.1",
+            "time-daemon=4.6*",
+            "ntp>=1",
+            "chrony>=4.10",
+        ] {
             assert_eq!(state(text), InstallState::Missing, "{text}");
         }
         for text in ["chrony/trixie-backports", "chron*"] {
             assert_eq!(state(text), InstallState::Unknown, "{text}");
         }
-        assert_eq!(state("chrony>=4.5"), InstallState::InstalledIfAtLeast("4.6.1-3", "4.5"));
         assert_eq!(
             (PackageSpec::for_apt("chrony>=4.5"), PackageSpec::for_apt("chrony=4.6*")),
             ("chrony", "chrony=4.6*")

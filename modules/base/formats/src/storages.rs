@@ -316,11 +316,10 @@ fn ids<'s>(storages: impl Iterator<Item = &'s Storage>) -> Vec<String> {
 pub fn monitor_address(entry: &str) -> Option<String> {
     let entry = entry.trim_start_matches('[').trim_start_matches("v1:").trim_start_matches("v2:");
     let entry = entry.split('/').next().unwrap_or_default();
-    let address = match entry.trim_start_matches('[').split_once(']') {
-        Some((address, _)) => address,
-        // A single colon introduces a port, whereas an IPv6 address contains several.
-        None => entry.split_once(':').filter(|(_, rest)| !rest.contains(':')).map_or(entry, |(host, _)| host),
-    };
+    let entry = entry.trim_start_matches('[').split(']').next().unwrap_or_default();
+    // A single colon introduces a port, whereas an IPv6 address contains several.
+    let address =
+        entry.split_once(':').filter(|(_, rest)| !rest.contains(':')).map_or(entry, |(host, _)| host);
     (!address.is_empty()).then(|| address.to_lowercase())
 }
 

@@ -3,6 +3,7 @@
 
 use ansible_module::{Invocation, ModuleResult, Options, Returns};
 use anyhow::bail;
+use formats::package_version;
 use host::Node;
 use tools::packages::{self, SUPPORTED_MAJORS};
 
@@ -40,7 +41,8 @@ fn version_warning(node: &Node) -> anyhow::Result<Option<String>> {
              Proxmox VE with sddc.pve.provision"
         );
     };
-    let is_supported = packages::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major));
+    let is_supported =
+        package_version::major(&version).is_some_and(|major| SUPPORTED_MAJORS.contains(&major));
     Ok((!is_supported).then(|| format!("{requirement}, but this host has version {version}")))
 }
 

@@ -4,21 +4,26 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context;
-use formats::ceph::parse_global;
+use formats::ceph_conf::{CephConf, DAEMON_TYPES};
 use formats::inventory;
 use host::{Cmd, Node, RunError};
 use serde_json::Value;
 
 /// The path of the cluster-wide ceph.conf.
 pub const CONF: &str = "/etc/pve/ceph.conf";
-/// The daemon types, in the order in which they are removed from a node.
-const DAEMON_TYPES: [&str; 4] = ["osd", "mds", "mgr", "mon"];
+/// The path at which Ceph looks for it. Proxmox VE makes this a link to [`CONF`].
+pub const LOCAL_CONF: &str = "/etc/ceph/ceph.conf";
 const TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// The part of a timeout that is reserved for starting the `ceph` program.
 const STARTUP_TIME: Duration = Duration::from_secs(5);
 /// The placeholder in a list of daemons when the node's OSDs cannot be determined.
 const UNKNOWN_OSDS: &str = "an unknown number of OSDs, because Ceph does not respond (ceph -s)";
+
+/// Reads the cluster's ceph.conf. It is empty if the file does not exist.
+pub fn conf(node: &Node) -> anyhow::Result<CephConf> {
+    Ok(CephConf::parse(&node.pmxcfs().read(CONF)?.unwrap_or_default()))
+}
 
 /// Lists the daemons on this node, such as `osd.2`, by their data directories (`/var/lib/ceph/mon/ceph-pve1`).
 pub fn local_daemons(node: &Node) -> anyhow::Result<Vec<String>> {
@@ -49,11 +54,10 @@ pub fn daemon_id<'h>(daemons: &'h [String], kind: &str, node_name: &str) -> Opti
 /// Lists the daemons on another node, which may be offline. If Ceph cannot be queried, falls back to `ceph.conf`, which
 /// lists only monitors and metadata servers.
 pub fn daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
-    let Some(conf) =
-        node.pmxcfs().read(CONF)?.filter(|conf| conf.contains("[mon.") || conf.contains("mon_host"))
-    else {
+    let conf = conf(node)?;
+    if !conf.has_monitors() {
         return Ok(Vec::new());
-    };
+    }
     let unknown_osds = match node.run(&command(&["node", "ls", "--format", "json"], TIMEOUT)) {
         Ok(output) if output.is_success() => {
             let nodes: Value = serde_json::from_str(output.stdout.trim())
@@ -65,7 +69,7 @@ pub fn daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
         Ok(_) | Err(RunError::TimedOut { .. }) => Some(UNKNOWN_OSDS.to_owned()),
         Err(error) => return Err(error.into()),
     };
-    Ok(daemons_in_conf(&conf, name).into_iter().chain(unknown_osds).collect())
+    Ok(conf.daemons_on(name).into_iter().chain(unknown_osds).collect())
 }
 
 /// Lists the daemons of a node, including those that are not running. Ceph's own list omits managers and metadata
@@ -76,7 +80,7 @@ pub fn all_daemons_on(node: &Node, name: &str) -> anyhow::Result<Vec<String>> {
         !daemons.iter().any(|entry| entry == UNKNOWN_OSDS),
         "Ceph does not respond: see \"ceph -s\""
     );
-    let mut stopped_daemons = daemons_in_conf(&node.pmxcfs().read(CONF)?.unwrap_or_default(), name);
+    let mut stopped_daemons = conf(node)?.daemons_on(name);
     stopped_daemons.retain(|daemon| daemon.starts_with("mds."));
     let manager = format!("mgr.{name}");
     let has_key =
@@ -100,27 +104,6 @@ fn parse_node_ls(nodes: &Value, name: &str) -> Vec<String> {
     daemons
 }
 
-/// Lists the daemon sections of ceph.conf that belong to a node: `[mon.pve1]`, or any section with `host = pve1`.
-pub fn daemons_in_conf(conf: &str, name: &str) -> Vec<String> {
-    let (mut daemons, mut section) = (Vec::new(), "");
-    for line in conf.lines().map(str::trim) {
-        let belongs_to_node = match line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-            Some(heading) => {
-                section = heading;
-                heading.split_once('.').is_some_and(|(_, id)| id == name)
-            }
-            None => {
-                line.split_once('=').is_some_and(|(key, host)| key.trim() == "host" && host.trim() == name)
-            }
-        };
-        let is_daemon = DAEMON_TYPES.iter().any(|kind| section.split('.').next() == Some(kind));
-        if belongs_to_node && is_daemon && !daemons.iter().any(|daemon| daemon == section) {
-            daemons.push(section.to_owned());
-        }
-    }
-    daemons
-}
-
 /// Whether the cluster uses Ceph, which is the case once it has a monitor.
 pub fn is_used(node: &Node) -> anyhow::Result<bool> {
     Ok(!monitors(node)?.is_empty())
@@ -128,7 +111,7 @@ pub fn is_used(node: &Node) -> anyhow::Result<bool> {
 
 /// Returns the monitor addresses from the cluster's ceph.conf.
 pub fn monitors(node: &Node) -> anyhow::Result<Vec<String>> {
-    Ok(node.pmxcfs().read(CONF)?.map(|conf| parse_global(&conf).monitors).unwrap_or_default())
+    Ok(conf(node)?.monitors())
 }
 
 /// Returns the output of `ceph status`, or `None` if Ceph is not in use or not installed on this member.

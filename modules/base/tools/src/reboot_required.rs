@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use formats::package_version;
 use host::Node;
 
 /// Debian's flag file for a required reboot. The `.pkgs` file next to it lists the packages that requested one. A
@@ -48,13 +49,10 @@ pub fn next_kernel_with(node: &Node, added: &[&str]) -> anyhow::Result<Option<St
     if let Some(pinned) = pinned_kernel(node)? {
         return Ok(Some(pinned));
     }
-    let numbers = |version: &String| -> Vec<u64> {
-        version.split(['.', '-']).filter_map(|component| component.parse().ok()).collect()
-    };
     Ok(kernels(node)?
         .into_iter()
         .chain(added.iter().map(|version| (*version).to_owned()))
-        .max_by_key(numbers))
+        .max_by(|first, second| package_version::compare(first, second)))
 }
 
 /// Returns the pinned kernel, if it is installed.

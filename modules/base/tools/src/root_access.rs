@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use formats::root_keys::{self, SHARED};
-use formats::user_config;
+use formats::user_config::{self, UserConfig};
 use host::{Cmd, Node};
 
 use crate::{ssh_keys, sshd};
@@ -181,7 +181,7 @@ pub fn login_fingerprint(node: &Node, connection: &str) -> Option<String> {
 /// Returns the reason, if any, why root@pam cannot log in to the API with either a password or a ticket.
 pub fn api_problem(node: &Node) -> anyhow::Result<Option<&'static str>> {
     let now = node.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    Ok(user_config::root_login_problem(&node.read("/etc/pve/user.cfg")?.unwrap_or_default(), now))
+    Ok(UserConfig::parse(&node.read(user_config::PATH)?.unwrap_or_default()).root_login_problem(now))
 }
 
 /// Removes these keys from all files except the shared one, then reads all files again to verify the result. A file

@@ -23,7 +23,6 @@ fn cluster() -> (Fake, Answers) {
     let (fake, answers) = member(20);
     let status = fake.machine().read("/var/lib/dpkg/status").replace("Version: 9.1.10", "Version: 9.2.20");
     fake.write("/var/lib/dpkg/status", status);
-    fake.answer("dpkg --compare-versions 9.2.20 ge 9.2.19", 0, "");
     fake.write(MIGRATION_TOOL, "");
     let ceph = answers.clone();
     fake.on(move |machine, cmd| {

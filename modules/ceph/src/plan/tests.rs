@@ -706,7 +706,7 @@ fn pools_that_cannot_become_healthy_are_reported_and_not_waited_for() {
     assert!(reported(&repaired).0.contains("replicas of theirs require"));
     let mut with_lower_default = small_cluster(2, 2);
     facts(&mut with_lower_default, 0).default_replicas =
-        formats::ceph::default_pool_size("[global]\n\tosd pool default size = 2\n");
+        formats::ceph_conf::CephConf::parse("[global]\n\tosd pool default size = 2\n").default_pool_size();
     assert!(reported(&with_lower_default).1.is_empty());
 
     let with_filesystem =

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::pmxcfs::DATACENTER;
-use formats::user_config::{Token, UserConfig};
+use formats::user_config::{self, Token, UserConfig};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
 use secrecy::SecretString;
@@ -21,8 +21,6 @@ pub use plan::{plan, warnings};
 use policy::TokenPolicy;
 pub use purposes::Purpose;
 
-/// The file that defines users, roles and permissions.
-pub const USERS_FILE: &str = "/etc/pve/user.cfg";
 /// The file that holds the token secrets in plain text (PVE/TokenConfig.pm).
 pub const SECRETS_FILE: &str = "/etc/pve/priv/token.cfg";
 /// The certificate of the cluster CA, which signs the nodes' API certificates.
@@ -49,7 +47,8 @@ impl Config {
     /// Reads the configuration from `/etc/pve`.
     pub fn read(node: &Node) -> anyhow::Result<Self> {
         let users =
-            String::from_utf8_lossy(&node.pmxcfs().read_bytes(USERS_FILE)?.unwrap_or_default()).into_owned();
+            String::from_utf8_lossy(&node.pmxcfs().read_bytes(user_config::PATH)?.unwrap_or_default())
+                .into_owned();
         let secrets = Zeroizing::new(node.pmxcfs().read(SECRETS_FILE)?.unwrap_or_default());
         let secrets = secrets.lines().filter_map(|line| line.split_once(' '));
         let secrets = secrets.map(|(id, secret)| (id.to_owned(), secret.into())).collect();

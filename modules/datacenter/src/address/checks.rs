@@ -4,7 +4,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use formats::ceph;
 use formats::check::Check;
 use formats::facts::{Address, NodeFacts};
 use formats::finding::Finding;
@@ -166,13 +165,7 @@ fn outside_migration_network(&Subject { node, address, migration }: &Subject<'_>
 }
 
 fn outside_ceph_networks(&Subject { node, address, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
-    let conf =
-        node.pmxcfs().read("/etc/pve/ceph.conf")?.as_deref().and_then(ceph::parse_conf).unwrap_or_default();
-    outside(
-        address,
-        Network::parse_list(&format!("{} {}", conf.public_network, conf.cluster_network))?.into_iter(),
-        "Ceph",
-    )
+    outside(address, tools::ceph::conf(node)?.networks().into_iter(), "Ceph")
 }
 
 fn outside(

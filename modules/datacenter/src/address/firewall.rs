@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use formats::firewall_file::{self, FirewallFile, Scope};
 use host::{Deadline, Node, Progress};
 use operation::cluster_lock::ClusterLock;
 use tools::keepalived::Instance;
@@ -55,12 +56,12 @@ pub fn open(node: &Node, instance: &Instance, deadline: Deadline) -> anyhow::Res
 /// while the firewall is disabled.
 pub fn content_without_rules(node: &Node) -> anyhow::Result<Option<String>> {
     let before = read(node)?;
-    Ok(Some(pve_firewall::with_rules_replaced(&before, MARKER, &[])).filter(|after| *after != before))
+    Ok(Some(firewall_file::with_rules_replaced(&before, MARKER, &[])).filter(|after| *after != before))
 }
 
 /// Removes the managed rules.
 pub fn close(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    edit(node, deadline, |text| pve_firewall::with_rules_replaced(text, MARKER, &[]))
+    edit(node, deadline, |text| firewall_file::with_rules_replaced(text, MARKER, &[]))
 }
 
 fn read(node: &Node) -> anyhow::Result<String> {
@@ -79,7 +80,7 @@ fn edit(node: &Node, deadline: Deadline, change: impl Fn(&str) -> String) -> any
 
 fn content_with_rules(text: &str, instance: &Instance) -> String {
     let lines: Vec<String> = rules(text, instance).into_iter().map(|(line, ..)| line).collect();
-    pve_firewall::with_rules_replaced(text, MARKER, &lines)
+    firewall_file::with_rules_replaced(text, MARKER, &lines)
 }
 
 /// Returns the line of each rule, together with its direction and its addresses.
@@ -88,7 +89,7 @@ fn rules<'a>(text: &str, instance: &'a Instance) -> Vec<(String, &'static Direct
         instance.peers.iter().chain([&instance.own_address]).map(String::as_str).collect();
     addresses.sort_unstable();
     let blocks_outgoing =
-        pve_firewall::option(text, "policy_out").is_some_and(|policy| !policy.eq_ignore_ascii_case("ACCEPT"));
+        FirewallFile::parse(Scope::Cluster, text).policy("out").is_some_and(|policy| policy != "accept");
     let mut rules = Vec::new();
     for direction in [&IN].into_iter().chain(blocks_outgoing.then_some(&OUT)) {
         for chunk in addresses.chunks(MAX_ADDRESSES_PER_RULE) {

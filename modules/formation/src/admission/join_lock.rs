@@ -8,6 +8,7 @@ use std::time::Duration;
 use formats::corosync_conf::SHARED_CONF;
 use formats::join_lock::JoinLock;
 use formats::pmxcfs::certificate_path;
+use formats::user_config;
 use host::paths::RUNTIME_DIR;
 use host::{Cmd, Deadline, Lock, Node};
 use operation::Operation;
@@ -113,7 +114,7 @@ pub(crate) fn release(node: &Node, name: &str, deadline: Deadline) -> anyhow::Re
 }
 
 fn read_locks(node: &Node) -> anyhow::Result<Vec<JoinLock>> {
-    Ok(JoinLock::parse_all(&node.pmxcfs().read("/etc/pve/user.cfg")?.unwrap_or_default()))
+    Ok(JoinLock::parse_all(&node.pmxcfs().read(user_config::PATH)?.unwrap_or_default()))
 }
 
 /// Whether corosync.conf was changed recently. The modification time comes from the member that wrote the file, whose

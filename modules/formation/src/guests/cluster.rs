@@ -165,7 +165,7 @@ fn guest_settings(node: &Node) -> anyhow::Result<[Vec<(String, String)>; 2]> {
             match path.as_str() {
                 "/etc/pve/ha/resources.cfg" => own.push((value, format!("the HA resource {kind}:{id}"))),
                 formats::replication::JOBS => own.push((value, format!("the replication job {id}"))),
-                "/etc/pve/user.cfg" => listing.push((value, entry)),
+                formats::user_config::PATH => listing.push((value, entry)),
                 _ => listing.push((value, format!("{entry} in {path}"))),
             }
         }

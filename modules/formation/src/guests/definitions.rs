@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use formats::firewall_file::{self, FirewallFile};
 use formats::section_file::{Dialect, Section, SectionFile};
 use formats::{guest_file, list, property_string};
 use host::Node;
@@ -247,10 +248,11 @@ fn add_sdn(definitions: &mut Definitions, node: &Node, scope: Scope<'_>) -> anyh
         let vnet = file.strip_suffix(".fw").and_then(|id| definitions.get_mut(&format!("the VNet {id}")));
         let Some(vnet) = vnet else { continue };
         let rules = read(node, &format!("/etc/pve/sdn/firewall/{file}"))?;
+        let rules = FirewallFile::parse(firewall_file::Scope::Vnet, &rules);
         let settings = firewall::properties(&rules).into_iter();
         vnet.properties.extend(settings.map(|(key, value)| (format!("firewall {key}"), value)));
         vnet.references.extend(firewall::references(&rules));
-        vnet.references.extend(firewall::is_enabled(&rules).then(|| firewall::DATACENTER.to_owned()));
+        vnet.references.extend(rules.is_enabled().then(|| firewall::DATACENTER.to_owned()));
     }
     Ok(())
 }

@@ -1,9 +1,9 @@
-//! Parses the security groups, IP sets and aliases in firewall files, and the references to them (PVE/Firewall.pm).
+//! Describes the security groups, IP sets and aliases in firewall files, and the references to them (PVE/Firewall.pm).
 //! Performs no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use tools::pve_firewall;
+use formats::firewall_file::{FirewallFile, Rule, Scope};
 
 use super::definitions::{Definition, Definitions};
 use super::properties::Properties;
@@ -17,130 +17,95 @@ const FORWARDING: &str = "the datacenter's filtering of forwarded traffic";
 const VNET_SETS: [&str; 4] = ["-all", "-no-gateway", "-gateway", "-dhcp"];
 
 /// Returns the objects that `cluster.fw` defines.
-pub(super) fn definitions(file: &str) -> Definitions {
-    let mut definitions = objects(file);
-    let enable = if is_enabled(file) { "1" } else { "0" };
-    definitions
-        .entry(DATACENTER.to_owned())
-        .or_default()
-        .properties
-        .insert("enable".to_owned(), enable.to_owned());
-    let forwarding = &mut definitions.entry(FORWARDING.to_owned()).or_default().properties;
-    for (key, default) in [("ebtables", "1"), ("policy_forward", "accept")] {
-        forwarding.insert(key.to_owned(), pve_firewall::option(file, key).unwrap_or(default).to_lowercase());
+pub(super) fn definitions(text: &str) -> Definitions {
+    let file = FirewallFile::parse(Scope::Cluster, text);
+    let digit = |is_on: bool| u8::from(is_on).to_string();
+    let mut forwarding = numbered(file.rules().iter().filter(|rule| rule.kind == "forward"));
+    forwarding.insert("ebtables".to_owned(), digit(file.uses_ebtables()));
+    forwarding.insert("policy_forward".to_owned(), file.policy("forward").unwrap_or("accept".to_owned()));
+    let datacenter = Properties::from([("enable".to_owned(), digit(file.is_enabled()))]);
+    let mut definitions = objects(&file);
+    for (name, properties) in [(DATACENTER, datacenter), (FORWARDING, forwarding)] {
+        definitions.insert(name.to_owned(), Definition { properties, ..Definition::default() });
     }
-    forwarding.extend(numbered(rules(file).into_iter().filter(|rule| rule.starts_with("forward "))));
     definitions
 }
 
 /// Returns the datacenter-level objects that the firewall file of a guest, host or VNet refers to.
-pub(crate) fn references(file: &str) -> BTreeSet<String> {
+pub(crate) fn references(file: &FirewallFile<'_>) -> BTreeSet<String> {
     let own_objects = objects(file);
-    let mut names = BTreeSet::new();
-    for (heading, lines) in sections(file) {
-        for line in &lines {
-            names.extend(references_in(&heading, line.trim_start_matches('|'), &own_objects));
-        }
-    }
+    let mut names: BTreeSet<_> =
+        file.rules().iter().flat_map(|rule| rule_references(rule, &own_objects)).collect();
+    names.extend(address_references(file.ip_sets().into_values().flatten(), &own_objects));
     names
 }
 
 /// Returns the options and rules in a VNet's firewall file.
-pub(super) fn properties(file: &str) -> Properties {
-    let options = ["enable", "policy_forward"].into_iter();
-    let options =
-        options.filter_map(|key| Some((key.to_owned(), pve_firewall::option(file, key)?.to_lowercase())));
-    options.chain(numbered(rules(file))).collect()
+pub(super) fn properties(file: &FirewallFile<'_>) -> Properties {
+    let mut properties = numbered(file.rules().iter());
+    properties.extend(file.enable().map(|value| ("enable".to_owned(), value.to_string())));
+    properties.extend(file.policy("forward").map(|policy| ("policy_forward".to_owned(), policy)));
+    properties
 }
 
-pub(super) fn is_enabled(file: &str) -> bool {
-    pve_firewall::option(file, "enable").is_some_and(|value| value != "0")
-}
-
-/// Groups the lines of a file by section heading, in lower case and without comments.
-fn sections(file: &str) -> BTreeMap<String, Vec<String>> {
-    let mut by_heading = BTreeMap::<String, Vec<String>>::new();
-    let mut heading = String::new();
-    for line in file.lines() {
-        let words = line.split('#').next().unwrap_or_default().split_whitespace();
-        let line = words.collect::<Vec<_>>().join(" ").to_lowercase();
-        if line.starts_with('[') {
-            line.trim_matches(['[', ']', ' ']).clone_into(&mut heading);
-            by_heading.entry(heading.clone()).or_default();
-        } else if !line.is_empty() {
-            by_heading.entry(heading.clone()).or_default().push(line);
-        }
-    }
-    by_heading
-}
-
-fn objects(file: &str) -> Definitions {
+fn objects(file: &FirewallFile<'_>) -> Definitions {
     let mut definitions = Definitions::new();
-    for (heading, lines) in sections(file) {
-        let enabled = || lines.iter().filter(|line| !line.starts_with('|'));
-        let (name, properties) = match heading.split_once(' ') {
-            Some(("group", id)) => {
-                (format!("the security group {id}"), numbered(enabled().map(|rule| canonical(rule))))
-            }
-            Some(("ipset", id)) => {
-                let entry =
-                    |line: &String| (format!("entry {}", line.replace("dc/", "")), "listed".to_owned());
-                (format!("the IP set {id}"), lines.iter().map(entry).collect())
-            }
-            _ if heading == "aliases" => {
-                for (id, address) in lines.iter().filter_map(|line| line.split_once(' ')) {
-                    let properties = Properties::from([("address".to_owned(), address.to_owned())]);
-                    definitions.insert(
-                        format!("the alias {id}"),
-                        Definition { properties, ..Definition::default() },
-                    );
-                }
-                continue;
-            }
-            _ => continue,
-        };
-        let references =
-            enabled().flat_map(|line| references_in(&heading, line, &Definitions::new())).collect();
-        definitions.insert(name, Definition { properties, references });
+    let none = Definitions::new();
+    for (id, rules) in file.groups() {
+        let enabled = rules.iter().filter(|rule| rule.is_enabled);
+        let references = enabled.flat_map(|rule| rule_references(rule, &none)).collect();
+        definitions.insert(
+            format!("the security group {id}"),
+            Definition { properties: numbered(rules.iter()), references },
+        );
+    }
+    for (id, entries) in file.ip_sets() {
+        let property = |entry: &&str| (format!("entry {}", normalise(entry)), "listed".to_owned());
+        let properties = entries.iter().map(property).collect();
+        let references = address_references(entries, &none).into_iter().collect();
+        definitions.insert(format!("the IP set {id}"), Definition { properties, references });
+    }
+    for (id, address) in file.aliases() {
+        let properties = Properties::from([("address".to_owned(), address.to_lowercase())]);
+        definitions.insert(format!("the alias {id}"), Definition { properties, ..Definition::default() });
     }
     definitions
 }
 
-fn rules(file: &str) -> Vec<String> {
-    let lines = sections(file).remove("rules").unwrap_or_default();
-    lines.iter().filter(|rule| !rule.starts_with('|')).map(|rule| canonical(rule)).collect()
+fn numbered<'r>(rules: impl Iterator<Item = &'r Rule<'r>>) -> Properties {
+    let enabled = (1..).zip(rules.filter(|rule| rule.is_enabled));
+    enabled.map(|(number, rule)| (format!("rule {number}"), canonical(rule))).collect()
 }
 
-fn numbered(rules: impl IntoIterator<Item = String>) -> Properties {
-    rules.into_iter().enumerate().map(|(index, rule)| (format!("rule {}", index + 1), rule)).collect()
+/// Writes a rule with sorted options, and without the default log level. An interrupted join of an earlier release has
+/// stored this form.
+fn canonical(rule: &Rule<'_>) -> String {
+    let options = rule.options.iter().filter(|option| *option != (&"log", &"nolog"));
+    let options: String = options.map(|(name, value)| format!(" -{name} {value}")).collect();
+    normalise(&format!("{} {}{options} {}", rule.kind, rule.action, rule.unparsed))
 }
 
-/// Normalises a rule: sorts its options, unifies their spelling, and removes the default log level.
-fn canonical(rule: &str) -> String {
-    let rule =
-        rule.replace(" --", " -").replace(" -proto ", " -p ").replace(" -log nolog", "").replace("dc/", "");
-    let mut parts: Vec<_> = rule.split(" -").collect();
-    parts[1..].sort_unstable();
-    parts.join(" -")
+fn normalise(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase().replace("dc/", "")
 }
 
-/// Returns the objects that one line refers to. An unscoped name resolves to the file's own object if there is one, and
+fn rule_references(rule: &Rule<'_>, own_objects: &Definitions) -> Vec<String> {
+    let lists = ["source", "dest"].into_iter().filter_map(|name| rule.options.get(name));
+    let mut names = address_references(lists.flat_map(|list| list.split(',')), own_objects);
+    names
+        .extend((rule.kind == "group").then(|| format!("the security group {}", rule.action.to_lowercase())));
+    names
+}
+
+/// Returns the objects that addresses refer to. An unscoped name resolves to the file's own object if there is one, and
 /// is then omitted.
-fn references_in(heading: &str, line: &str, own_objects: &Definitions) -> Vec<String> {
-    let words: Vec<_> = line.split_whitespace().collect();
+fn address_references<'a>(
+    addresses: impl IntoIterator<Item = &'a str>,
+    own_objects: &Definitions,
+) -> Vec<String> {
     let mut names = Vec::new();
-    let mut addresses = Vec::new();
-    if heading.starts_with("ipset ") {
-        addresses.push(line.trim_start_matches(['!', ' ']));
-    } else if heading == "rules" || heading.starts_with("group ") {
-        if let ["group", id, ..] = words[..] {
-            names.push(format!("the security group {id}"));
-        }
-        let options =
-            words.windows(2).filter(|pair| ["source", "dest"].contains(&pair[0].trim_start_matches('-')));
-        addresses.extend(options.flat_map(|pair| pair[1].split(',')));
-    }
     for address in addresses {
+        let address = &*address.trim_start_matches(['!', ' ']).to_lowercase();
         let (kind, scoped) =
             address.strip_prefix('+').map_or(("the alias", address), |set| ("the IP set", set));
         let (scope, id) = scoped.split_once('/').unwrap_or(("", scoped));

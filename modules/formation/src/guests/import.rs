@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use formats::firewall_file::{self, FirewallFile};
 use formats::guest_config::{self, Volume};
 use formats::guest_file::{GuestFile, Heading, Part};
 use formats::storages::{CONTAINER_VOLUME, Storage, Storages, VM_DISK, VM_STATE};
@@ -162,10 +163,11 @@ impl Reader {
                 self.add_paths(value, &referrer);
             }
         }
-        let firewall_path = format!("/etc/pve/firewall/{vmid}.fw");
+        let firewall_path = firewall_file::guest_path(vmid);
         let rules = read(node, &firewall_path)?;
+        let rules = FirewallFile::parse(firewall_file::Scope::Guest, &rules);
         self.depend_on(firewall::references(&rules), &referrer, false);
-        if firewall::is_enabled(&rules) {
+        if rules.is_enabled() {
             self.depend_on([firewall::DATACENTER.to_owned()], &referrer, false);
             self.depend_on(firewall::IMPLICIT.map(str::to_owned), &referrer, true);
         }

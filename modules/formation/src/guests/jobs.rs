@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use formats::jobs::BACKUP;
 use formats::section_file::{Dialect, Section, SectionFile};
 use formats::storages::Storages;
-use formats::user_config::UserConfig;
+use formats::user_config::{self, UserConfig};
+use formats::vzdump_cron::CronJob;
 use formats::{list, options_file, property_string};
 use host::Node;
 
@@ -47,7 +48,7 @@ pub(super) fn storages_of(job: &Properties, defaults: &Properties) -> Vec<(Strin
 /// Adds the node's jobs to the import and returns their properties. A job that covers none of the node's guests is not
 /// imported.
 pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<Vec<Properties>> {
-    let pools = UserConfig::parse(&read(node, "/etc/pve/user.cfg")?).pools;
+    let pools = UserConfig::parse(&read(node, user_config::PATH)?).pools;
     let own_guests: BTreeSet<_> = import.guests.keys().map(u32::to_string).collect();
     // Pools are not imported, so they are expanded to guest IDs. IDs that are unused on this node are dropped, because
     // they may belong to other guests in the cluster.
@@ -81,17 +82,18 @@ pub(super) fn collect(node: &Node, import: &mut GuestImport) -> anyhow::Result<V
         collected.push(job);
     }
     for (index, line) in read(node, CRON)?.lines().enumerate() {
-        let Some(job) = parse_cron_line(line).filter(applies_to_node) else { continue };
-        let mut line = line.to_owned();
-        if let (Some(pool), Some(ids)) = (job.get("pool"), selection(&job)) {
-            let spellings = [' ', '='].into_iter().flat_map(|separator| {
-                ["", "'", "\""].map(|quote| format!("-pool{separator}{quote}{pool}{quote}"))
-            });
-            line = spellings.fold(line, |line, option| line.replace(&option, &format!("-vmid {ids}")));
-        } else if !job.contains_key("node") {
-            line = format!("{line} --node {}", import.node);
+        let Some(cron_job) = CronJob::parse(line).filter(|job| job.is_enabled) else { continue };
+        let job = cron_job.options();
+        if !applies_to_node(&job) {
+            continue;
         }
-        import.cron.push(line);
+        import.cron.push(match selection(&job) {
+            Some(ids) if job.contains_key("pool") => {
+                cron_job.with_pool_replaced(&ids.split(',').collect::<Vec<_>>())
+            }
+            _ if job.contains_key("node") => line.to_owned(),
+            _ => cron_job.with_node(&import.node),
+        });
         import.cron_line_numbers.push(index + 1);
         collected.push(job);
     }
@@ -203,21 +205,5 @@ fn is_same_job(first: &Properties, second: &Properties) -> bool {
 
 /// Parses the options of a job in `vzdump.cron`. Returns `None` if the line is not an enabled job.
 fn parse_cron_line(line: &str) -> Option<Properties> {
-    let words = line.split_whitespace().map(|word| word.trim_matches(['\'', '"']));
-    let mut words = words.skip_while(|word| *word != "vzdump").peekable();
-    words.next().filter(|_| !line.trim_start().starts_with('#'))?;
-    let mut job = Properties::new();
-    while let Some(vmid) = words.next_if(|word| !word.starts_with('-')) {
-        job.entry("vmid".to_owned()).or_default().push_str(&format!("{vmid},"));
-    }
-    while let Some(word) = words.next() {
-        let Some(option) = word.strip_prefix('-').map(|option| option.trim_start_matches('-')) else {
-            continue;
-        };
-        let (key, value) = option
-            .split_once('=')
-            .unwrap_or_else(|| (option, words.next_if(|word| !word.starts_with('-')).unwrap_or("1")));
-        job.insert(key.to_owned(), value.trim_matches(['\'', '"']).to_owned());
-    }
-    Some(job)
+    CronJob::parse(line).filter(|job| job.is_enabled).map(|job| job.options())
 }

@@ -5,8 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use formats::etc_pve::{self, Kind};
+use formats::firewall_file::{FirewallFile, Scope};
 use formats::section_file::{Dialect, Section, SectionFile};
-use formats::{certificate, options_file, property_string, root_keys};
+use formats::vzdump_cron::{self, CronJob};
+use formats::{certificate, options_file, property_string, root_keys, user_config};
 use host::Node;
 
 use crate::guests::firewall;
@@ -15,9 +17,6 @@ use crate::guests::firewall;
 pub const BACKUP_DIR: &str = "/var/lib/pve-cluster/backup";
 /// Files whose entries are compared and reported individually.
 const ITEMISED_FILES: [&str; 5] = ["storage.cfg", "jobs.cfg", "user.cfg", "datacenter.cfg", "vzdump.cron"];
-/// Prefixes of the lines that Proxmox VE writes into every `vzdump.cron`.
-const CRON_HEADER: [&str; 4] =
-    ["# cluster wide vzdump cron schedule", "# Automatically generated", "# Atomatically generated", "PATH="];
 /// The settings that the installer creates.
 const INSTALLER_SETTINGS: [&str; 6] = [
     "storage local",
@@ -86,7 +85,7 @@ pub fn references(node: &Node) -> anyhow::Result<References> {
     let mut add = |path: &str, object_name: String| {
         _ = references.entry(path.to_owned()).or_default().insert(object_name)
     };
-    for object in firewall::references(&read_text(node, &firewall_path)?) {
+    for object in firewall::references(&FirewallFile::parse(Scope::Host, &read_text(node, &firewall_path)?)) {
         add(tools::pve_firewall::PATH, object);
     }
     let config = read_text(node, &config_path)?;
@@ -252,11 +251,11 @@ fn itemised_settings(node: &Node) -> anyhow::Result<Settings> {
         }
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             let is_comment = line.trim_start().starts_with('#');
-            match (file, &line.trim().split(':').collect::<Vec<_>>()[..]) {
-                ("vzdump.cron", _) if CRON_HEADER.iter().any(|prefix| line.starts_with(prefix)) => {}
+            match (file, &user_config::fields(line)[..]) {
+                ("vzdump.cron", _) if vzdump_cron::is_boilerplate(line) => {}
                 ("datacenter.cfg", _) if is_comment => add("setting notes".to_owned(), line),
                 _ if is_comment => add(unrecognised_key.clone(), line),
-                ("vzdump.cron", _) if line.contains("vzdump") => add(cron_job(index + 1), line),
+                ("vzdump.cron", _) if CronJob::parse(line).is_some() => add(cron_job(index + 1), line),
                 ("datacenter.cfg", _) => match options_file::setting(line) {
                     Some((key, value)) => add(format!("setting {key}"), value),
                     None => add(unrecognised_key.clone(), line),

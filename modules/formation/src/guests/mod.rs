@@ -27,7 +27,7 @@ pub(crate) use storages::is_public;
 const STORAGES: &str = formats::storages::PATH;
 const JOBS: &str = formats::jobs::PATH;
 /// The file that holds backup jobs in Proxmox VE 6 and earlier.
-const CRON: &str = "/etc/pve/vzdump.cron";
+const CRON: &str = formats::vzdump_cron::PATH;
 
 /// Reads a file in `/etc/pve`. Returns an empty string if the file does not exist.
 fn read(node: &host::Node, path: &str) -> anyhow::Result<String> {

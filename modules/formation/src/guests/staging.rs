@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
+use formats::firewall_file;
 use formats::{base64, etc_pve};
 use host::{FileMode, Node};
 use operation::Run;
@@ -81,7 +82,7 @@ impl Staged {
             // The previous attempt may have written the guests and their own firewall files.
             after.guests.clear();
             for (vmid, orphans) in &mut after.orphans {
-                let path = format!("/etc/pve/firewall/{vmid}.fw");
+                let path = firewall_file::guest_path(*vmid);
                 if !self.files.contains_key(&path) {
                     continue;
                 }

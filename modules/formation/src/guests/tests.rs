@@ -96,7 +96,10 @@ fn backup_jobs_keep_covering_the_same_guests() {
             "vzdump: night\n\tall 1\n\tstorage nas\n\nvzdump: web\n\tpool web\n\nrealm-sync: ldap\n\trealm a\n",
         ),
         ("user.cfg", "pool:web::200::\n"),
-        ("vzdump.cron", "PATH=/usr/bin\n0 2 * * 6 root vzdump --all 1\n"),
+        (
+            "vzdump.cron",
+            "PATH=/usr/bin\n0 2 * * 6 root vzdump --all 1\n0 3 * * 6 root vzdump --quiet --pool web\n",
+        ),
         ("storage.cfg", "pbs: nas\n\tserver a\n"),
         ("priv/storage/nas.pw", "secret"),
     ];
@@ -105,7 +108,7 @@ fn backup_jobs_keep_covering_the_same_guests() {
     let jobs = "vzdump: night\n\tall 1\n\nvzdump: night-pve2\n\tall 1\n\tstorage nas\n\tnode pve2\n\nvzdump: web\n\tvmid 200\n\n";
     assert_eq!(
         (resources.jobs.as_str(), resources.cron.as_str()),
-        (jobs, "# jobs\n0 2 * * 6 root vzdump --all 1 --node pve2\n")
+        (jobs, "# jobs\n0 2 * * 6 root vzdump --all 1 --node pve2\n0 3 * * 6 root vzdump 200 --quiet\n")
     );
 
     let fake = fake_node("pve2", &[(200, "")], &files);

@@ -7,7 +7,7 @@ use formats::facts::{ClusterNode, NodeFacts};
 use formats::finding::Finding;
 use formats::inventory::{self, DesiredNode};
 use formats::network::addresses_equal;
-use tools::packages::major;
+use formats::package_version::major;
 
 use super::{Context, Purpose};
 

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use formats::finding::Finding;
+use formats::firewall_file::{FirewallFile, Scope};
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
 use tools::packet_filter::{Decision, Filter, Packet, parse_network};
@@ -109,8 +110,9 @@ pub(super) fn pve_firewall_open(context: &Context<'_>) -> anyhow::Result<Finding
     let read = |path: &str| context.node.read(path).map(Option::unwrap_or_default);
     let cluster = read(pve_firewall::PATH)?;
     let host = read(pve_firewall::HOST_PATH)?;
-    if pve_firewall::option(&cluster, "policy_in").is_some_and(|policy| policy.eq_ignore_ascii_case("accept"))
-    {
+    let cluster = FirewallFile::parse(Scope::Cluster, &cluster);
+    let host = FirewallFile::parse(Scope::Host, &host);
+    if cluster.policy("in").is_some_and(|policy| policy == "accept") {
         return Finding::passed("pve-firewall is enabled and accepts incoming packets by default");
     }
     // The built-in cluster rule covers only UDP ports 5404 and 5405, but link N uses port 5405 + N.
@@ -160,14 +162,10 @@ fn is_accepted_earlier(context: &Context<'_>, links: &[u8]) -> anyhow::Result<bo
 
 /// Whether a rule in the file opens a UDP port to all of these addresses. Aliases and IP sets are not resolved, and are
 /// assumed to contain the addresses.
-fn is_port_open(text: &str, port: u16, sources: &[String]) -> bool {
-    let rules = text.lines().map(str::trim).filter(|line| line.starts_with("IN ACCEPT"));
-    rules.into_iter().any(|rule| {
-        let words: Vec<&str> = rule.split_whitespace().collect();
-        let value =
-            |flag: &str| words.iter().position(|word| *word == flag).and_then(|index| words.get(index + 1));
-        let value = |name: &str| value(&format!("-{name}")).or_else(|| value(&format!("--{name}")));
-        let is_udp = value("p").or_else(|| value("proto")).is_none_or(|protocol| *protocol == "udp");
+fn is_port_open(file: &FirewallFile<'_>, port: u16, sources: &[String]) -> bool {
+    file.rules().iter().filter(|rule| rule.is_enabled && rule.is_incoming("ACCEPT")).any(|rule| {
+        let value = |name: &str| rule.options.get(name);
+        let is_udp = value("p").is_none_or(|protocol| *protocol == "udp");
         let ports = value("dport").map(|ports| {
             ports.split(',').any(|item| {
                 let (first, last) = item.split_once(':').unwrap_or((item, item));

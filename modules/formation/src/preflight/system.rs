@@ -1,8 +1,9 @@
 //! Checks that involve only this node: the current user, installed packages, required files and time synchronisation.
 
 use formats::certificate;
-use formats::facts::{PveVersion, version_numbers};
+use formats::facts::PveVersion;
 use formats::finding::Finding;
+use formats::package_version;
 use tools::packages::{self, NEWEST_KNOWN_RELEASE, SUPPORTED_MAJORS};
 use tools::time_sync;
 
@@ -41,7 +42,7 @@ pub(super) fn pve_version_supported(context: &Context<'_>) -> anyhow::Result<Fin
     };
     let range = format!("{} to {}", SUPPORTED_MAJORS.start(), SUPPORTED_MAJORS.end());
     let [known_major, known_minor] = NEWEST_KNOWN_RELEASE;
-    let [_, minor, _] = version_numbers(manager);
+    let minor = package_version::minor(manager).unwrap_or(0);
     let newer = format!(
         "version {manager} is newer than {known_major}.{known_minor}, the newest release that this collection knows"
     );

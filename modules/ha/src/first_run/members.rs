@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::facts::version_numbers;
+use formats::package_version;
 use formats::storages::Storages;
 use host::Node;
 use tools::member_ssh;
@@ -47,7 +47,8 @@ impl<'a> Members<'a> {
         let of_target = properties(node, target, on_target, disks.flat_map(|disk| [disk, parent_of(disk)]))?;
         let is_encrypted = of_source.values().any(|properties| properties.is_encrypted);
         let side = |name, datasets, properties| {
-            let lacks_encryption_support = is_encrypted && storage_version(node, name)? < ENCRYPTION_SUPPORT;
+            let lacks_encryption_support = is_encrypted
+                && !package_version::is_at_least(&storage_version(node, name)?, ENCRYPTION_SUPPORT);
             anyhow::Ok(Side { name, datasets, properties, lacks_encryption_support })
         };
         Ok(predict(subject, side(source, on_source, &of_source)?, side(target, on_target, &of_target)?))
@@ -72,7 +73,7 @@ fn properties<'d>(
     zfs::properties(node, member, &names)
 }
 
-fn storage_version(node: &Node, member: &str) -> anyhow::Result<[u32; 3]> {
+fn storage_version(node: &Node, member: &str) -> anyhow::Result<String> {
     let output = member_ssh::run_on(node, member, &["dpkg-query", "-W", "libpve-storage-perl"], TIMEOUT)?;
     let version = output.stdout.split_whitespace().nth(1).unwrap_or_default();
     ensure!(
@@ -80,5 +81,5 @@ fn storage_version(node: &Node, member: &str) -> anyhow::Result<[u32; 3]> {
         "cannot read the version of libpve-storage-perl on {member}: {}",
         output.tail()
     );
-    Ok(version_numbers(version))
+    Ok(version.to_owned())
 }

@@ -3,7 +3,7 @@
 use tools::zfs::{self, Datasets};
 
 /// The first version of libpve-storage-perl that can replicate an encrypted disk.
-pub(super) const ENCRYPTION_SUPPORT: [u32; 3] = [9, 1, 3];
+pub(super) const ENCRYPTION_SUPPORT: &str = "9.1.3";
 /// The most snapshots or children that a message names.
 const MAX_NAMED: usize = 3;
 
@@ -84,7 +84,7 @@ impl Obstacle {
             ),
             Self::NoEncryptionSupport { node } => format!(
                 "an encrypted disk needs libpve-storage-perl {} on both nodes, and {node} has an older version: update {node}",
-                ENCRYPTION_SUPPORT.map(|number| number.to_string()).join(".")
+                ENCRYPTION_SUPPORT
             ),
             Self::NoBase { disk } => format!(
                 "it would always fail, because {disk} on {target} shares no guest or replication snapshot with the disk on \

@@ -7,7 +7,6 @@ use anyhow::Context;
 use formats::capacity::NodeCapacity;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts, Quorum};
-use formats::network::Network;
 use formats::storages::LocalCeph;
 use host::Node;
 use observe::membership_state::MembershipState;
@@ -284,12 +283,11 @@ impl Cluster {
     }
 
     fn add_ceph(&mut self, node: &Node, change: &Change) -> anyhow::Result<()> {
-        let conf = node.pmxcfs().read(ceph::CONF)?.map(|text| formats::ceph::parse_global(&text));
-        let Some(conf) = conf.filter(|conf| !conf.monitors.is_empty()) else { return Ok(()) };
-        let networks =
-            [&conf.public_network, &conf.cluster_network].into_iter().flat_map(|list| list.split(','));
-        let networks: Vec<Network> = networks.filter_map(|network| network.trim().parse().ok()).collect();
-        match Layout::read(node, networks) {
+        let conf = ceph::conf(node)?;
+        if conf.monitors().is_empty() {
+            return Ok(());
+        }
+        match Layout::read(node, conf.networks()) {
             Ok(layout) => self.ceph = Some(change.ceph.iter().fold(layout, Layout::after)),
             Err(error) => self.unknown.push(format!("whether Ceph stays writable ({error:#})")),
         }

@@ -2,6 +2,7 @@
 //! one that the administrator has stopped.
 
 use formats::finding::Finding;
+use formats::vzdump_cron::{self, CronJob};
 use operation::hold;
 use tools::{pve_firewall, services};
 
@@ -10,16 +11,14 @@ use super::Subject;
 const SCHEDULER: &str = "pvescheduler";
 /// This unit cannot be started manually, so it only has to be enabled.
 const GUESTS: &str = "pve-guests";
-/// The backup jobs that were created before Proxmox VE 7.1, which cron still runs.
-const CRON_JOBS: &str = "/etc/pve/vzdump.cron";
 
 pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let node = subject.node;
     let facts = subject.facts;
     facts.ensure_known(&["services"])?;
     let has_vm = facts.guests.iter().any(|guest| guest.kind == "qemu");
-    let cron_jobs = node.read(CRON_JOBS)?.unwrap_or_default();
-    let has_cron_job = cron_jobs.lines().any(|line| !line.starts_with('#') && line.contains(" vzdump "));
+    let cron_jobs = node.read(vzdump_cron::PATH)?.unwrap_or_default();
+    let has_cron_job = cron_jobs.lines().filter_map(CronJob::parse).any(|job| job.is_enabled);
     // Each unit, whether this node needs it, and what happens without it. `guests-released` reports a held scheduler.
     let mut units = vec![
         (SCHEDULER, !hold::is_holding(node), "backup and replication jobs do not run"),

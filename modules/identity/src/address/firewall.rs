@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use formats::etc_pve::{self, Syntax};
+use formats::firewall_file::{FirewallFile, Heading, Scope, Section};
 use host::Node;
 use tools::pve_firewall;
 
@@ -37,18 +38,17 @@ fn rewrite(text: &str, moves: &[Move], stage: Stage, is_cluster_wide: bool) -> S
     // Moving one end of a range could make it cover a large part of the internet.
     let translate =
         |line: &str| if has_range(line) { line.to_owned() } else { super::translate(moves, line) };
-    let rewrite_section = |section: &String| {
-        let has_unique_names = ["[aliases]", "[options]"].iter().any(|header| has_header(section, header));
-        match stage {
-            Stage::NewOnly => text::keep_only_translations(section, translate),
-            _ if has_unique_names => section.clone(),
-            Stage::Both => text::add_translations(section, translate),
-            Stage::OldOnly => text::remove_translations(section, translate),
-        }
+    let file = FirewallFile::parse(Scope::Cluster, text);
+    let rewrite_section = |section: &Section<'_>| match stage {
+        Stage::NewOnly => text::keep_only_translations(section.text, translate),
+        // These have unique names.
+        _ if matches!(section.heading, Heading::Aliases | Heading::Options) => section.text.to_owned(),
+        Stage::Both => text::add_translations(section.text, translate),
+        Stage::OldOnly => text::remove_translations(section.text, translate),
     };
-    let mut sections: Vec<_> = sections(text).iter().map(rewrite_section).collect();
+    let mut sections: Vec<_> = file.sections.iter().map(rewrite_section).collect();
     if is_cluster_wide {
-        update_management(&mut sections, moves, stage);
+        update_management(&file, &mut sections, moves, stage);
     }
     sections.concat()
 }
@@ -59,36 +59,18 @@ fn has_range(line: &str) -> bool {
     line.split([' ', '\t', ',']).any(is_range)
 }
 
-/// Splits a file into its sections, each beginning with its header.
-fn sections(text: &str) -> Vec<String> {
-    let mut sections = vec![String::new()];
-    for line in text.split_inclusive('\n') {
-        match sections.last_mut() {
-            Some(section) if !line.trim_start().starts_with('[') => *section += line,
-            _ => sections.push(line.to_owned()),
-        }
-    }
-    sections
-}
-
-fn has_header(section: &str, header: &str) -> bool {
-    section.trim_start().to_ascii_lowercase().starts_with(header)
-}
-
 /// Allows management access from both the old and the new network. Unless the alias `local_network` is defined, each node
 /// allows only the network of its own address (PVE/Firewall.pm, `compile_ipsets`), so a move would lock clients out.
-fn update_management(sections: &mut Vec<String>, moves: &[Move], stage: Stage) {
+fn update_management(file: &FirewallFile<'_>, sections: &mut Vec<String>, moves: &[Move], stage: Stage) {
     const HEADER: &str = "[IPSET management]";
     let leaving = moves.iter().filter(|change| change.changes_network());
     let networks: BTreeSet<_> =
         leaving.flat_map(|change| [&change.from, &change.to].map(|it| it.cidr().trunc())).collect();
-    let text = sections.concat();
-    let has_alias = text.lines().any(|line| line.split_whitespace().next() == Some("local_network"));
-    let is_enabled = pve_firewall::option(&text, "enable").is_some_and(|value| value != "0");
-    if networks.is_empty() || has_alias || !is_enabled {
+    if networks.is_empty() || file.aliases().contains_key("local_network") || !file.is_enabled() {
         return;
     }
-    let position = sections.iter().position(|section| has_header(section, &HEADER.to_ascii_lowercase()));
+    let heading = Heading::IpSet("management".to_owned());
+    let position = file.sections.iter().rposition(|section| section.heading == heading);
     let section = position.map_or(format!("{HEADER}\n\n"), |position| sections[position].clone());
     let (header, entries) = section.split_once('\n').unwrap_or((&section, ""));
     let is_listed = |network: &&ipnet::IpNet| {

@@ -13,7 +13,7 @@ use tools::{ceph, sdn};
 
 use super::firewall::{self, Stage};
 use super::interfaces::{self, Stages};
-use super::{Address, Move, files, vxlan};
+use super::{Move, files, vxlan};
 use crate::edit::{self, Edit, Preview};
 use crate::members::{self, Members};
 use crate::mentions::{self, Search};
@@ -151,9 +151,7 @@ fn own_problems(node: &Node, members: &Members, change: &Move) -> anyhow::Result
         problems.push(format!("another host responds at {}: choose an unused address for {name}", to.ip));
     }
     let daemons = ceph::local_daemons(node)?;
-    if !daemons.is_empty()
-        && is_used_by_ceph(&edit::read(node, "/etc/pve/ceph.conf")?.unwrap_or_default(), from)
-    {
+    if !daemons.is_empty() && ceph::conf(node)?.may_bind(from.ip) {
         problems.push(format!(
             "the Ceph daemons of {name} ({}) are bound to {}: move Ceph to a separate network, or remove them from this \
              node first",
@@ -172,16 +170,6 @@ fn own_problems(node: &Node, members: &Members, change: &Move) -> anyhow::Result
         ));
     }
     Ok(problems)
-}
-
-/// Whether Ceph daemons bind to an address. Without a configured network, they use the address of the node's name.
-fn is_used_by_ceph(conf: &str, address: &Address) -> bool {
-    let is_binding =
-        |key: &str| ["public_network", "cluster_network", "public_addr", "cluster_addr"].contains(&key);
-    let settings = conf.lines().filter_map(|line| line.split_once('='));
-    let values = settings.filter(|(key, _)| is_binding(&key.trim().replace([' ', '-'], "_")));
-    let networks: Vec<_> = values.flat_map(|(_, value)| text::addresses(value)).collect();
-    networks.is_empty() || networks.iter().any(|network| network.contains(&address.ip))
 }
 
 /// Returns a row for each server outside the cluster that may only accept the old address.
@@ -238,24 +226,4 @@ pub fn responds(node: &Node, interface: &str, address: IpAddr) -> anyhow::Result
             state => Progress::Done(state == Some("REACHABLE")),
         })
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::address::example;
-
-    #[test]
-    fn ceph_on_a_separate_network_does_not_use_the_address() {
-        let address = example("pve1", "10.0.0.11/24", "10.9.0.11/24").from;
-        let separate = "[global]\n\tpublic_network = 10.5.0.11/24\n\tcluster_network = 10.6.0.11/24\n";
-        assert!(!is_used_by_ceph(separate, &address));
-        for conf in [
-            "[global]\n",
-            "public network = 10.5.0.0/24, 10.0.0.12/24",
-            &format!("{separate}public_addr = 10.0.0.11"),
-        ] {
-            assert!(is_used_by_ceph(conf, &address), "{conf}");
-        }
-    }
 }

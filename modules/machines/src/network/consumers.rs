@@ -12,7 +12,7 @@ use host::{Cmd, Node, RunError};
 use ipnet::IpNet;
 use serde_json::Value;
 use tools::guests::{self, Kind};
-use tools::{names, sdn};
+use tools::{ceph, names, sdn};
 
 use super::desired::expand_vlan_ids;
 use super::{Change, files, snat};
@@ -122,11 +122,8 @@ pub(super) fn ensure_storages_reachable(node: &Node, own_name: &str, change: &Ch
         servers
             .extend(address.map(|address| (address, format!("which serves the storage {}", server.storage))));
     }
-    let ceph_conf = node.pmxcfs().read("/etc/pve/ceph.conf")?.unwrap_or_default();
-    let monitors = ceph_conf.lines().filter(|line| line.trim().replace(' ', "_").starts_with("mon_host"));
-    servers.extend(
-        monitors.flat_map(text::addresses).map(|it| (it.addr(), "which is a Ceph monitor".to_owned())),
-    );
+    let monitors = ceph::conf(node)?.public_addresses().into_iter();
+    servers.extend(monitors.map(|address| (address, "which is a Ceph monitor".to_owned())));
 
     let [old_addresses, new_addresses] = change.addresses();
     let routes = change

@@ -13,7 +13,7 @@ use ipnet::IpNet;
 use observe::gather::is_ha_active;
 use operation::audit;
 use tools::links::{self, Link};
-use tools::{cfgtool, guests, names, packages};
+use tools::{ceph, cfgtool, guests, names, packages};
 
 use super::addressing::is_portless_bridge;
 use super::{Change, consumers, files, load, plan};
@@ -198,13 +198,6 @@ fn ensure_guests_unaffected(
 
 /// Refuses a change that would take the node off a network that it needs for migration, replication or Ceph OSDs.
 fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
-    let networks = |path: &str, keys: &[&str]| {
-        let text = node.pmxcfs().read(path)?.unwrap_or_default();
-        let lines =
-            text.lines().filter(|line| keys.iter().any(|key| line.trim().replace(' ', "_").starts_with(key)));
-        let fields = lines.flat_map(|line| line.split([' ', '\t', ',', '=']));
-        anyhow::Ok(fields.filter_map(|field| field.parse().ok()).collect::<Vec<IpNet>>())
-    };
     let [old_addresses, new_addresses] = change.addresses();
     let options = node.pmxcfs().read(DATACENTER)?.unwrap_or_default();
     let mut needed = vec![(
@@ -212,12 +205,12 @@ fn ensure_networks_kept(node: &Node, change: &Change) -> anyhow::Result<()> {
         transfer_networks(&options).filter_map(|network| network.parse().ok()).collect(),
     )];
     if !node.list("/var/lib/ceph/osd")?.is_empty() {
-        needed
-            .push(("its OSDs use", networks("/etc/pve/ceph.conf", &["public_network", "cluster_network"])?));
+        needed.push(("its OSDs use", ceph::conf(node)?.networks()));
     }
     for (purpose, networks) in needed {
         for network in networks {
-            let has_address_in = |subnets: &[IpNet]| subnets.iter().any(|net| network.contains(&net.addr()));
+            let has_address_in =
+                |subnets: &[IpNet]| subnets.iter().any(|net| network.contains(&net.addr().to_string()));
             ensure!(
                 !has_address_in(&old_addresses) || has_address_in(&new_addresses),
                 "the node would have no address in {network}, which {purpose}: keep an address in that network on any \
@@ -232,9 +225,7 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
     let corosync_addresses =
         cfgtool::query(node, TIMEOUT)?.unwrap_or_default().links.into_iter().map(|link| link.address);
     let corosync_addresses: Vec<String> = corosync_addresses.collect();
-    let ceph_conf = node.pmxcfs().read("/etc/pve/ceph.conf")?.unwrap_or_default();
-    let monitor_addresses =
-        ceph_conf.lines().filter_map(|line| line.trim().strip_prefix("public_addr")?.split('=').nth(1));
+    let monitor_addresses = ceph::conf(node)?.public_addresses();
     let needed = [
         (
             "this connection uses",
@@ -242,7 +233,7 @@ fn ensure_addresses_kept(node: &Node, node_name: &str, change: &Change) -> anyho
         ),
         ("the node's name resolves to", names::resolve(node, node_name, TIMEOUT)?),
         ("corosync uses", corosync_addresses.clone()),
-        ("a Ceph monitor uses", monitor_addresses.map(|address| address.trim().to_owned()).collect()),
+        ("a Ceph monitor uses", monitor_addresses.iter().map(IpAddr::to_string).collect()),
     ];
     for (purpose, addresses) in needed {
         for address in addresses.iter().filter_map(|text| text.parse::<IpAddr>().ok()) {

@@ -361,7 +361,7 @@ fn joiner_problems(
             guests.join(", ")
         ));
     }
-    let major = |version: Option<&str>| version.and_then(tools::packages::major);
+    let major = |version: Option<&str>| version.and_then(formats::package_version::major);
     if let (Some(own_major), Some(primary_major)) = (major(node.version()), major(primary.version()))
         && own_major != primary_major
     {

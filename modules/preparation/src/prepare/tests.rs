@@ -88,8 +88,7 @@ fn installed_package_is_recognised_by_any_apt_specification() {
         } else {
             "Inst chrony [4.6.1-3] (4.7-1~bpo13+1 Debian Backports:13 [amd64])\n"
         };
-        let is_handled =
-            line.starts_with("apt-get --simulate") || line == "dpkg --compare-versions 4.6.1-3 ge 4.0";
+        let is_handled = line.starts_with("apt-get --simulate");
         is_handled.then(|| Ok(host::Output { code: Some(0), stdout: text.to_owned(), stderr: String::new() }))
     });
     let mut request = request(&[&fake]);

@@ -9,6 +9,7 @@ use formats::corosync_conf::ConfNode;
 use formats::facts::{NodeFacts, Service};
 use formats::inventory::{self, DesiredNode};
 use formats::known_hosts::{self, Identity};
+use formats::package_version;
 use formats::root_keys;
 use formats::root_keys::keys_of_former_nodes;
 use host::{Deadline, Node};
@@ -265,8 +266,7 @@ fn published_key_problem(
     let Some(content) = node.read(&path)? else {
         let version =
             packages::pve_version(node)?.and_then(|version| version.pve_cluster).unwrap_or_default();
-        let major = version.split('.').next().and_then(|number| number.parse::<u32>().ok());
-        return Ok((major >= Some(9)).then(|| format!("{path} is missing")));
+        return Ok((package_version::major(&version) >= Some(9)).then(|| format!("{path} is missing")));
     };
     // A wrong key is not reported here, because it is replaced in place like any other `known_hosts` entry.
     let is_published = content.split_whitespace().next() == Some(own_name)

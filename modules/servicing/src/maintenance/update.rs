@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use formats::package_version;
 use host::{Cmd, Node};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
@@ -191,7 +192,7 @@ fn ensure_space_for_kernel(node: &Node) -> anyhow::Result<()> {
 fn release_change(changes: &[Change]) -> Option<String> {
     RELEASE_PACKAGES.iter().find_map(|(name, product, hint)| {
         let change = changes.iter().find(|change| change.name == *name)?;
-        let (from, to) = (packages::major(change.from.as_deref()?)?, packages::major(change.to.as_deref()?)?);
+        let (from, to) = (package_version::major(change.from.as_deref()?)?, package_version::major(change.to.as_deref()?)?);
         (from != to).then(|| {
             format!(
                 "the package sources provide {product} {to}, but this node has {from}. That is a new major release, \

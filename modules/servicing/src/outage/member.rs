@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use formats::ceph::parse_global;
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use host::paths::RUNTIME_DIR;
 use host::{Cmd, Deadline, Lock, Node, Progress};
@@ -198,7 +197,7 @@ fn not_recorded_note(error: &anyhow::Error) -> String {
 /// Unmounts Ceph file systems, because a node hangs during shutdown if their monitors are already down. pvestatd is
 /// stopped first, because it would otherwise mount them again.
 fn unmount_ceph(node: &Node) -> anyhow::Result<()> {
-    let Some(conf) = node.pmxcfs().read(ceph::CONF)?.map(|text| parse_global(&text)) else { return Ok(()) };
+    let Some(conf) = ceph::conf(node)?.global() else { return Ok(()) };
     let mounted = mounts::ceph_mounts(node, &conf.fsid, &conf.monitors)?;
     if !mounted.is_empty() {
         services::systemctl(node, &["stop", "pvestatd"], TOOL_TIMEOUT)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use formats::encoding::{decode, encode};
 use formats::section_file::{Dialect, Section, SectionFile};
-use formats::{ha_config, replication};
+use formats::{ha_config, replication, vzdump_cron};
 use host::paths::{HELD_HA, HELD_JOBS};
 use host::{Deadline, FileMode, Node};
 use operation::cluster_lock::ClusterLock;
@@ -16,7 +16,6 @@ use operation::cluster_lock::ClusterLock;
 /// Directory with an empty file for each replication job that a restore has disabled. The file exists until the guest's
 /// node has compared its disks with the replica.
 pub const HELD_REPLICATION: &str = "/etc/pve/priv/sddc-pve/held-replication";
-const CRON: &str = "/etc/pve/vzdump.cron";
 /// Timeout for taking a cluster lock. A lock whose holder was killed expires after 120 s.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(135);
 
@@ -26,7 +25,7 @@ const FILES: [(&str, &str, &str); 4] = [
     (ha::RULES_FILE, HELD_HA, "domain-ha"),
     (ha::RESOURCES_FILE, HELD_HA, "domain-ha"),
     (formats::jobs::PATH, HELD_JOBS, "file-jobs_cfg"),
-    (CRON, HELD_JOBS, "file-vzdump_cron"),
+    (vzdump_cron::PATH, HELD_JOBS, "file-vzdump_cron"),
 ];
 
 fn held_path(path: &str, directory: &str) -> String {
@@ -100,11 +99,11 @@ fn merge(path: &str, held: &[u8], current: &[u8]) -> Vec<u8> {
     if held.is_empty() || held == current {
         return current.to_vec();
     }
-    if path == CRON {
+    if path == vzdump_cron::PATH {
         let (held, current) = (decode(held), decode(current));
-        let added = current
-            .lines()
-            .filter(|line| line.contains(" root ") && !held.lines().any(|held_line| held_line == *line));
+        let added = current.lines().filter(|line| {
+            !vzdump_cron::is_boilerplate(line) && !held.lines().any(|held_line| held_line == *line)
+        });
         return encode(&held.lines().chain(added).flat_map(|line| [line, "\n"]).collect::<String>());
     }
     let [mut merged, current] =

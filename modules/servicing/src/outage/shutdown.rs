@@ -407,10 +407,9 @@ impl<'n> Shutdown<'n> {
     }
 
     fn monitor_nodes(&self) -> anyhow::Result<Vec<String>> {
-        let conf = self.node.pmxcfs().read(ceph::CONF)?.unwrap_or_default();
-        let has_monitor = |name: &&String| {
-            ceph::daemons_in_conf(&conf, name).iter().any(|daemon| daemon.starts_with("mon."))
-        };
+        let conf = ceph::conf(self.node)?;
+        let has_monitor =
+            |name: &&String| conf.daemons_on(name).iter().any(|daemon| daemon.starts_with("mon."));
         Ok(self.members.keys().filter(has_monitor).cloned().collect())
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use formats::package_version;
 use host::Node;
 use operation::Run;
 use tools::apt::{self, Change};
@@ -24,7 +25,7 @@ pub(super) fn version_mismatch(
         None => packages::unpacked_version(node, name)?,
     };
     Ok(match resulting_version {
-        Some(version) if packages::major(&version) == Some(major) => None,
+        Some(version) if package_version::major(&version) == Some(major) => None,
         Some(version) => {
             Some(format!("{name} would have version {version} instead of major version {major}"))
         }

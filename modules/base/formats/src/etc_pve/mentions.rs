@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::{Field, Place, ROOT, Subject, Syntax, row};
 use crate::section_file::{Dialect, SectionFile};
 use crate::text::replace_lines;
-use crate::{list, options_file, property_string};
+use crate::vzdump_cron::CronJob;
+use crate::{list, options_file, property_string, user_config};
 
 /// A name, address or ID in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,11 +48,19 @@ impl Visitor<'_> {
                 options_file::edit(&text, field.0, |value| Some(self.setting(field.0, field, value)))
             }),
             Syntax::Records => replace_lines(text, |line| Some(self.record(line, &fields))),
-            Syntax::Commands => {
+            syntax @ (Syntax::Commands | Syntax::Cron) => {
                 let mut numbers = 1..;
                 replace_lines(text, |line| {
-                    let number = numbers.next()?;
-                    (!line.trim_start().starts_with('#')).then(|| self.command(number, line, &fields))
+                    let entry = format!("line {}", numbers.next()?);
+                    let visit = |key: &str, value: &str| match fields.iter().find(|field| field.0 == key) {
+                        Some(field) => self.setting(&entry, field, value),
+                        None => value.to_owned(),
+                    };
+                    if syntax == Syntax::Cron {
+                        CronJob::parse(line).map(|job| job.edit(visit))
+                    } else {
+                        edit_command(line, visit)
+                    }
                 })
             }
             Syntax::AppliedSdn => self.applied_sdn(text).unwrap_or_else(|| text.to_owned()),
@@ -88,7 +97,7 @@ impl Visitor<'_> {
     /// Visits a line such as `acl:1:/nodes/pve1:alice@pve:PVEAuditor:`.
     fn record(&mut self, line: &str, fields: &[Field]) -> String {
         let mut columns: Vec<_> = line.split(':').map(str::to_owned).collect();
-        let (key, entry) = match &line.split(':').map(str::trim).collect::<Vec<_>>()[..] {
+        let (key, entry) = match &user_config::fields(line)[..] {
             ["acl", _, _, grantee, ..] => ("acl", format!("permission for {grantee}")),
             [key, name, ..] => (*key, format!("{key} {name}")),
             _ => return line.to_owned(),
@@ -101,38 +110,6 @@ impl Visitor<'_> {
             }
         }
         columns.join(":")
-    }
-
-    /// Visits a line such as `0 2 * * 6 root vzdump 100 101 --node pve1`.
-    fn command(&mut self, number: usize, line: &str, fields: &[Field]) -> String {
-        let mut current_key = String::new();
-        let visit_word = |word: &str| {
-            let option = word.strip_prefix('-').map(|option| option.trim_start_matches('-'));
-            let (key, value) = match (option, option.unwrap_or(word).split_once('=')) {
-                (Some(key), None) => {
-                    key.clone_into(&mut current_key);
-                    return Some(word.to_owned());
-                }
-                (_, Some(setting)) if option.is_some() || current_key.is_empty() => {
-                    current_key.clear();
-                    setting
-                }
-                // The guests follow the name of the program, which is commented out if the job is disabled.
-                _ if current_key.is_empty() && word.trim_start_matches('#') == "vzdump" => {
-                    "vmid".clone_into(&mut current_key);
-                    return Some(word.to_owned());
-                }
-                _ => (current_key.as_str(), word),
-            };
-            let Some(field) = fields.iter().find(|field| field.0 == key) else {
-                return Some(word.to_owned());
-            };
-            let value = value.trim_start_matches(['\'', '"']);
-            let (start, unquoted) = (word.len() - value.len(), value.trim_end_matches(['\'', '"']));
-            let new = self.setting(&format!("line {number}"), field, unquoted);
-            Some([&word[..start], &new, &value[unquoted.len()..]].concat())
-        };
-        list::edit_separated(line, |character| character.is_ascii_whitespace(), visit_word)
     }
 
     /// Returns `None` if nothing changes. That includes a damaged file, which Proxmox VE cannot read either.
@@ -182,4 +159,14 @@ impl Visitor<'_> {
             _ => list::edit(value, &mut visit_item),
         }
     }
+}
+
+/// Replaces the values in a line such as `connect ipmi node=pve1 plug=1`. Returns `None` for a comment.
+fn edit_command(line: &str, mut change: impl FnMut(&str, &str) -> String) -> Option<String> {
+    let edit_word = |word: &str| match word.split_once('=') {
+        Some((key, value)) => Some(format!("{key}={}", change(key, value))),
+        None => Some(word.to_owned()),
+    };
+    let is_comment = line.trim_start().starts_with('#');
+    (!is_comment).then(|| list::edit_separated(line, |character| character.is_ascii_whitespace(), edit_word))
 }

@@ -72,8 +72,10 @@ pub enum Syntax {
     KeyValues,
     /// One record on each line, with columns that are separated by colons. The first column is the key.
     Records,
-    /// One command on each line, with options such as `--key value` or `key=value`.
+    /// One command on each line, with options such as `key=value`.
     Commands,
+    /// cron jobs that run vzdump.
+    Cron,
     /// The section files of SDN as one JSON document. Its fields are those of the section files.
     AppliedSdn,
     /// Firewall rules, aliases and IP sets, any of which can have a node's address.

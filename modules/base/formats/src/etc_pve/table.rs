@@ -4,7 +4,7 @@
 use super::Kind::*;
 use super::Place::{Column, IdAfter, IdBefore, List, Property};
 use super::Subject::{Address, BoundNode, Guest, Host, Node, Storage};
-use super::Syntax::{AppliedSdn, Commands, Firewall, KeyValues, Records, Sections};
+use super::Syntax::{AppliedSdn, Commands, Cron, Firewall, KeyValues, Records, Sections};
 use super::{Field, Kind, Row, Syntax};
 
 const HA: &str = "domain-ha";
@@ -90,7 +90,7 @@ pub(super) static ROWS: &[Row] = &[
     files(Settings, &["ceph/*.keyring", "priv/*.keyring", "priv/cephx-key-migration.json"]),
     // Jobs.
     files(Settings, &["jobs.cfg"]).with(Sections, BACKUP),
-    files(Settings, &["vzdump.cron"]).with(Commands, BACKUP),
+    files(Settings, &["vzdump.cron"]).with(Cron, BACKUP),
     files(Settings, &["vzdump.conf"]).with(KeyValues, BACKUP),
     files(Settings, &["replication.cfg"])
         .with(Sections, &[("", IdBefore('-'), Guest), ("source", List, Node), ("target", List, Node)]),

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use formats::ceph_conf::CephConf;
+use formats::firewall_file::{FirewallFile, Rule, Scope};
 use formats::guest_file::{GuestFile, Heading, Kind};
 use formats::jobs::{self, Selection};
 use formats::mappings::Mappings;
 use formats::pmxcfs::datacenter_property;
 use formats::section_file::{Dialect, SectionFile};
 use formats::storages::Storages;
-use formats::{boolean, guest_config, ha_config, list, property_string, replication};
+use formats::user_config::UserConfig;
+use formats::vzdump_cron::CronJob;
+use formats::{boolean, guest_config, ha_config, list, package_version, property_string, replication};
 use serde_json::{Value, json};
 
 pub fn answer(file: &str, text: &str) -> Value {
@@ -78,6 +82,23 @@ pub fn answer(file: &str, text: &str) -> Value {
         }),
         "qemu-server/100.conf" => guest(Kind::Qemu, text),
         "lxc/100.conf" => guest(Kind::Lxc, text),
+        "ceph.conf" => {
+            let conf = CephConf::parse(text);
+            let keys = [("global", "mon_host"), ("global", "public_network"), ("mon.pve1", "public_addr")];
+            keys.into_iter().map(|(section, key)| (key, conf.value(section, key).unwrap_or_default())).collect()
+        }
+        "firewall/cluster.fw" => firewall(Scope::Cluster, text),
+        "nodes/pve1/host.fw" => firewall(Scope::Host, text),
+        "firewall/100.fw" => firewall(Scope::Guest, text),
+        "vzdump.cron" => (1..).zip(text.split('\n')).filter_map(|(number, line)| {
+            let job = CronJob::parse(line)?;
+            Some((format!("line {number}"), json!({"enabled": job.is_enabled, "options": job.options()})))
+        }).collect::<Value>(),
+        "user.cfg" => users(UserConfig::parse(text)),
+        "versions" => {
+            let (first, second) = text.split_once(' ').expect("two versions");
+            json!({"order": package_version::compare(first, second) as i8})
+        }
         "list" => json!({"items": list::items(text).collect::<Vec<_>>()}),
         "boolean" => json!({"value": digit(boolean::parse(text))}),
         "property string" => json!({
@@ -120,5 +141,40 @@ fn guest(kind: Kind, text: &str) -> Value {
         "memory": config.memory.to_string(), "startup": startup.map(|number| number.map(|number| number.to_string())),
         "volumes": volumes, "snapshots": snapshots, "bridge": config.bridges.first(), "firewall": config.has_firewall,
         "id_maps": config.id_maps.iter().map(|map| map.first_id.to_string()).collect::<Vec<_>>(),
+    })
+}
+
+fn firewall(scope: Scope, text: &str) -> Value {
+    let file = FirewallFile::parse(scope, text);
+    let describe = |rules: Vec<Rule<'_>>| -> Value {
+        let valid = rules
+            .iter()
+            .filter(|rule| rule.unparsed.is_empty() && ["in", "out", "group"].contains(&&*rule.kind));
+        valid.map(|rule| json!([rule.is_enabled, rule.kind, rule.action, rule.options])).collect()
+    };
+    let entries = |entries: Vec<&str>| -> Value {
+        let entries = entries.iter().map(|entry| entry.split_whitespace().collect::<String>());
+        entries
+            .filter(|entry| ["10.0.0.1", "10.1.0.0/24", "dc/office"].contains(&entry.trim_start_matches('!')))
+            .collect()
+    };
+    json!({
+        "enable": file.enable(), "ebtables": scope != Scope::Cluster || file.uses_ebtables(),
+        "policy": file.policy("in").filter(|_| scope != Scope::Host), "aliases": file.aliases(), "rules": describe(file.rules()),
+        "groups": file.groups().into_iter().map(|(name, rules)| (name, describe(rules))).collect::<Value>(),
+        "sets": file.ip_sets().into_iter().map(|(name, set)| (name, entries(set))).collect::<Value>(),
+    })
+}
+
+fn users(mut config: UserConfig) -> Value {
+    config.pools.retain(|_, guests| !guests.is_empty());
+    let grants = config.grants.iter().map(|grant| {
+        format!("{} {} {} {}", grant.path, grant.grantee, grant.role, u8::from(grant.propagates))
+    });
+    json!({
+        "users": config.users.iter().map(|(id, user)| (id, json!([user.is_enabled, user.expires, user.comment]))).collect::<Value>(),
+        "tokens": config.tokens.iter().map(|(id, token)| (id, json!([token.has_separate_privileges, token.expires]))).collect::<Value>(),
+        "groups": config.groups.iter().map(|(id, group)| (id, json!([group.members, group.comment]))).collect::<Value>(),
+        "roles": config.roles, "pools": config.pools, "grants": grants.collect::<BTreeSet<_>>(),
     })
 }

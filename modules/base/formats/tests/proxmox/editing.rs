@@ -2,7 +2,8 @@
 
 use formats::guest_file::{GuestFile, Kind};
 use formats::section_file::{Dialect, Section, SectionFile};
-use formats::{encoding, list, options_file, property_string};
+use formats::vzdump_cron::CronJob;
+use formats::{encoding, firewall_file, list, options_file, property_string};
 
 use crate::inputs::{Editor, generate};
 
@@ -13,7 +14,7 @@ fn texts(is_wanted: impl Fn(&str) -> bool) -> impl Iterator<Item = (&'static str
 }
 
 fn section_files() -> impl Iterator<Item = (Dialect, SectionFile, String)> {
-    texts(|name| name.ends_with(".cfg") && name != "datacenter.cfg")
+    texts(|name| name.ends_with(".cfg") && !["datacenter.cfg", "user.cfg"].contains(&name))
         .map(|(name, text)| (Dialect::of(name), SectionFile::parse(Dialect::of(name), &text), text))
 }
 
@@ -135,5 +136,39 @@ fn editing_an_option_an_item_or_a_property_keeps_the_rest() {
         assert!(
             property_string::parts(&rest).eq(property_string::parts(&text).filter(|(key, _)| *key != "on"))
         );
+    }
+}
+
+#[test]
+fn added_firewall_rule_is_active_and_all_other_lines_remain() {
+    use firewall_file::{FirewallFile, Scope, with_rules_replaced};
+    const RULE: &str = "IN ACCEPT -p 112 # marked";
+    for (_, text) in texts(|name| name == "firewall/cluster.fw") {
+        let edited = with_rules_replaced(&text, "# marked", &[RULE.to_owned()]);
+        let rules = FirewallFile::parse(Scope::Cluster, &edited).rules();
+        assert_eq!(rules.last().map(|rule| rule.line), Some(RULE), "{text:?}");
+        let removed = with_rules_replaced(&edited, "# marked", &[]);
+        assert_eq!(removed, edited.replace(&format!("{RULE}\n"), ""));
+        let mut remaining = removed.split('\n');
+        assert!(
+            text.split('\n').all(|line| remaining.any(|other| other == line)),
+            "{text:?} became {removed:?}"
+        );
+    }
+}
+
+#[test]
+fn editing_a_cron_job_changes_one_option() {
+    for (_, text) in texts(|name| name == "vzdump.cron") {
+        for (line, job) in text.split('\n').filter_map(|line| Some((line, CronJob::parse(line)?))) {
+            assert_eq!(job.edit(|_, value| value.to_owned()), line);
+            let mut expected = job.options();
+            expected.insert("node".to_owned(), "pve9".to_owned());
+            assert_eq!(
+                CronJob::parse(&job.with_node("pve9")).map(|job| job.options()),
+                Some(expected),
+                "{line:?}"
+            );
+        }
     }
 }

@@ -1,8 +1,8 @@
 //! Generates Proxmox VE's files as they look after someone has edited them by hand.
 
-/// The building blocks of each file. In a block, `{a|b}` is a choice, `~` a list separator, `§` a boolean, and a line
-/// that begins with `?` is optional.
-pub const FILES: [(&str, &[&str]); 15] = [
+/// The building blocks of each file. In a block, `{a|b}` is a choice, `~` a list separator, `§` a boolean, `^` a
+/// tilde, and a line that begins with `?` is optional.
+pub const FILES: [(&str, &[&str]); 22] = [
     (
         "storage.cfg",
         &[
@@ -67,6 +67,39 @@ pub const FILES: [(&str, &[&str]); 15] = [
          ?net0: name=eth0,bridge={vmbr0|vmbr1}{|,firewall=on}\n?lxc.idmap{:| =|=} u 0 {100000|200000} 65536",
         ],
     ),
+    (
+        "ceph.conf",
+        &[
+            "[{global|global|global|mon.pve1|Global| global }]{|| # ours|;x}\n?\t{mon_host|mon host|mon  host|mon-host}{ = |=}{10.0.0.1 10.0.0.2|10.0.0.1\\;10.0.0.2|10.0.0.1;10.0.0.2|[v2:10.0.0.1:3300/0,v1:10.0.0.1:6789/0]|10.0.0.1, \\\r|}\n\
+             ?\tpublic{_| |\t|__}network = {10.0.0.0/24|\"10.0.0.0/24, 10.1.0.0/24\"|' fd00::/64 '|10.0.0.0/24 \\}{| # old: 10.9.0.0/24 \\}",
+            "[mon.{pve1|pve2}]\n?\t{public_addr|public addr|Public_Addr} = {10.0.0.1|10.0.0.1:6789|\"10.0.0.2\"}{| ; first}\n?\thost = pve1",
+        ],
+    ),
+    ("firewall/cluster.fw", FIREWALL),
+    ("nodes/pve1/host.fw", FIREWALL),
+    ("firewall/100.fw", FIREWALL),
+    (
+        "vzdump.cron",
+        &[
+            "?PATH=\"/usr/sbin:/usr/bin\"\n{0 2|30  1|*/5 *} * * {6|*|mon,fri} root {vzdump|vzdump|#vzdump|/usr/bin/vzdump}{| 100| 100 101| 100,101}{| --all| --all 1| -all=0| --pool web| --pool='a b'| --vmid 100}\
+             {| --storage nas| -storage \"nas\"| --stor nas| --Storage=nas}{| --quiet 1 102| --quiet}{| --exclude 103 --exclude 104| --exclude 103,104}\
+             {| --notes-template 'a --node b'| --notes-template -x| --notes-template it\\'s\\ #1}{| --node pve1| --node pve1 --node pve2}",
+        ],
+    ),
+    (
+        "user.cfg",
+        &[
+            "user:{ann@pve|ann@pve| root@pam |bob|a b@pve}:§:{0|0||99|never}::::{|ours}::\n?token:{ann@pve|root@pam}!{api|api|1}:{0||99|x}:§::\n\
+             ?group:{ops|ops|o p}:{|ann@pve~root@pam|bob}:{|on call}:\n?pool:{web|db|web/a|w b}::{100~101|0101~x|}::\n?role:{own|o n}:{VM.Audit~Sys.Audit|VM.Backup|}:\n\
+             ?acl:§:{/|/vms/|vms//100|/vms,/nodes|}:{ann@pve~@ops|ann@pve!api|bob}:{own|PVEAuditor~own|NoAccess}:",
+        ],
+    ),
+    (
+        "versions",
+        &[
+            "{|||0:|1:}{9.2|9.10|9.02|9}{|.0|.6|^rc1|^^|+b1|a|.a}{||-1|-0|-pve1|-1^bpo12+1|-1-2} {|||1:}{9.2|9.2|9.10|9}{|.0|.6|^rc1|^|+b1|a}{||-1|-10|-pve1}",
+        ],
+    ),
     ("list", &["{|~}pve1{|~pve2|~~pve2:1}{|~|\r}"]),
     ("boolean", &["§"]),
     (
@@ -75,6 +108,14 @@ pub const FILES: [(&str, &[&str]); 15] = [
             "{|,| ,}{a|file=a|file=a=b|=a|a,b}{|,size=1|,size=| ,size=1|, size=1|,size=1,size=2|;size=1}{|,on=1|,on=Yes|,on=off}{|,|, }",
         ],
     ),
+];
+
+const FIREWALL: &[&str] = &[
+    "{[OPTIONS]|[OPTIONS]|[options]|[OPTIONS] # ours}\n?{enable|Enable}: {1|1|0|01|yes|1 # on}\n?ebtables: §\n?policy_in: {ACCEPT|drop|REJECT|ALLOW}",
+    "{[ALIASES]|[aliases]}\n?{office|Office|nas} {10.0.0.1|10.0.0.0/24|fd00::1|nowhere}{| # ours}",
+    "[{IPSET|ipset} {nodes|Nodes|x|a b}]{| # ours}\n?{|!|! }{10.0.0.1|10.1.0.0/24|dc/office}{| # ours}",
+    "{[RULES]|[RULES]|[rules]|[RULES] # ours|[other]|[group web]|[GROUP Web] # ours|[group 1]}\n?|IN DROP -i net0\n?GROUP web{| -i net0| -p tcp}\n\
+     {IN|in|OUT} {ACCEPT|DROP|Ceph(ACCEPT)}{| -p udp| --proto tcp| --p udp| -p  udp}{| -dport 5405:5412| --dport 22| -port 22}{| -source 10.0.0.0/24| --dest 10.0.0.9}{| -log nolog| -log all}{| # -p tcp}",
 ];
 
 /// A seeded generator (SplitMix64), so that a seed always gives the same files.
@@ -89,7 +130,7 @@ impl Editor {
         let rarity = self.pick(&[8, 20, 60]);
         let mut lines = Vec::new();
         for index in 0..=self.below(3) {
-            let has_no_heading = index == 0 && name.ends_with(".conf");
+            let has_no_heading = index == 0 && name.ends_with("100.conf");
             for template in self.pick(blocks).lines().skip(has_no_heading.into()).chain([""]) {
                 if template.starts_with('?') && self.below(2) == 0 {
                     continue;
@@ -127,7 +168,7 @@ impl Editor {
         }
         let separator = self.pick(&[",", ",", ";", " ", ", ", "\t", " ; "]);
         let boolean = self.pick(&["1", "1", "0", "0", "", "yes", "No", "on", "off", "TRUE", "false", "2"]);
-        template.replace('~', separator).replace('§', boolean)
+        template.replace('~', separator).replace('§', boolean).replace('^', "~")
     }
 
     fn alter(&mut self, line: &str) -> String {

@@ -18,7 +18,10 @@ fn files_mean_the_same_as_to_proxmox_ve() {
         let Some(mut expected) = record["value"].as_object().cloned() else { continue };
         let mut actual = answers::answer(file, text);
         // The crate does not know which settings a section requires, so it keeps the sections that lack one.
-        if file.ends_with(".cfg") && !["datacenter.cfg", "domains.cfg"].contains(&file) {
+        // It also keeps the cron jobs that Proxmox VE does not list.
+        if file == "vzdump.cron"
+            || file.ends_with(".cfg") && !["datacenter.cfg", "domains.cfg"].contains(&file)
+        {
             actual.as_object_mut().expect("an object").retain(|id, _| expected.get(id) != Some(&Value::Null));
             expected.retain(|_, section| !section.is_null());
         }

@@ -1,14 +1,16 @@
 #!/usr/bin/perl
-# Records what Proxmox VE's parsers make of each input. It reads and writes one JSON object on each line, and neither
-# reads nor changes the node's configuration. See README.md.
+# Records what Proxmox VE's parsers, Ceph and dpkg make of each input. It reads and writes one JSON object on each line,
+# and neither reads nor changes the node's configuration. See README.md.
 
 use strict;
 use warnings;
 
+use File::Temp;
 use JSON;
 
 use PVE::AccessControl;
 use PVE::DataCenterConfig;
+use PVE::Firewall;
 use PVE::HA::Config;
 use PVE::HA::Env::PVE2;
 use PVE::Jobs;
@@ -18,6 +20,7 @@ use PVE::Network::SDN::Zones;
 use PVE::QemuServer;
 use PVE::ReplicationConfig;
 use PVE::Storage;
+use PVE::VZDump::Common;
 
 sub bool { $_[0] ? JSON::true : JSON::false }
 sub text { defined($_[0]) ? "$_[0]" : undef }
@@ -60,6 +63,81 @@ sub guest {
         bridge => $nic->{bridge},
         firewall => bool($nic->{firewall}),
         id_maps => [map { (split(' ', $_->[1]))[2] // () } ($conf->{lxc} // [])->@*],
+    };
+}
+
+sub temporary_file {
+    my $file = File::Temp->new;
+    print $file $_[0];
+    close $file;
+    return $file;
+}
+
+sub ceph_value {
+    my ($file, $section, $key) = @_;
+    my $output = qx(ceph-conf --conf $file --section $section --lookup $key 2>&1);
+    die $output if $output =~ /parse error/;
+    return $output =~ s/\n\z//r;
+}
+
+sub firewall {
+    my ($raw, $scope, @sections) = @_;
+    my $empty = { rules => [], options => {}, map { $_ => {} } @sections };
+    my $conf = PVE::Firewall::generic_fw_config_parser('' . (my $file = temporary_file($raw)), {}, $empty, $scope);
+    my ($options, $aliases, $groups, $sets) = map { $_ // {} } $conf->@{qw(options aliases groups ipset)};
+    my %names = (i => 'iface', p => 'proto', map { $_ => $_ } qw(dport sport source dest log));
+    my $rule = sub {
+        my ($r) = @_;
+        [bool($r->{enable}), $r->{type}, $r->{macro} ? "$r->{macro}($r->{action})" : $r->{action},
+         { map { defined($r->{ $names{$_} }) ? ($_ => $r->{ $names{$_} }) : () } keys %names }];
+    };
+    # A stray line becomes a rule or an entry with errors, which is never applied.
+    my $rules = sub { [map { $rule->($_) } grep { $_->{type} =~ /^(in|out|group)$/ } $_[0]->@*] };
+    my $entries = sub { [map { ($_->{nomatch} ? '!' : '') . $_->{cidr} } grep { $_->{cidr} =~ m!^(10\.|dc/)! } $_[0]->@*] };
+    return {
+        enable => $options->{enable},
+        ebtables => bool($options->{ebtables} // 1),
+        policy => $options->{policy_in} && lc($options->{policy_in}),
+        aliases => { map { $_ => $aliases->{$_}->{cidr} } grep { length } keys %$aliases },
+        rules => $rules->($conf->{rules} // []),
+        groups => { map { $_ => $rules->($groups->{$_}) } keys %$groups },
+        sets => { map { $_ => $entries->($sets->{$_}) } keys %$sets },
+    };
+}
+
+# A line that Proxmox VE does not list as a job is recorded as null.
+sub cron_job {
+    my ($job) = PVE::VZDump::Common::parse_vzdump_cron_config('input', $_[0])->{jobs}->@* or return undef;
+    my ($enabled) = delete $job->@{qw(enabled id starttime dow)};
+    return { enabled => bool($enabled), options => { map { $_ => text($job->{$_}) } keys %$job } };
+}
+
+sub grants {
+    my ($path, $node) = @_;
+    my @grants = map { grants("$path/$_", $node->{children}->{$_}) } keys $node->{children}->%*;
+    for my $kind (qw(users groups tokens)) {
+        while (my ($id, $roles) = each $node->{$kind}->%*) {
+            push @grants, map { join(' ', $path || '/', ($kind eq 'groups' ? '@' : '') . $id, $_, $roles->{$_}) } keys %$roles;
+        }
+    }
+    return @grants;
+}
+
+sub users {
+    my $conf = PVE::AccessControl::parse_user_config('input', $_[0]);
+    my ($users, $groups, $roles, $pools) = map { $_ // {} } $conf->@{qw(users groups roles pools)};
+    my %tokens;
+    for my $user (keys %$users) {
+        my $own = $users->{$user}->{tokens} // {};
+        $tokens{"$user!$_"} = [bool($own->{$_}->{privsep}), $own->{$_}->{expire} || undef] for keys %$own;
+    }
+    return {
+        users => { map { $_ => [bool($users->{$_}->{enable}), $users->{$_}->{expire} || undef, $users->{$_}->{comment} // ''] } keys %$users },
+        tokens => \%tokens,
+        groups => { map { $_ => [names($groups->{$_}->{users}), $groups->{$_}->{comment} // ''] } keys %$groups },
+        roles => { map { $_ => names($roles->{$_}) } grep { !PVE::AccessControl::role_is_special($_) } keys %$roles },
+        pools => { map { $_ => names($pools->{$_}->{vms}) } grep { $pools->{$_}->{vms}->%* } keys %$pools },
+        grants => [sort(grants('', $conf->{acl_root}))],
     };
 }
 
@@ -134,6 +212,23 @@ my %parsers = (
         my $conf = PVE::LXC::Config::parse_pct_config('/lxc/100.conf', $_[0]);
         my $memory = ($conf->{memory} // '') =~ /\d/ ? $conf->{memory} : 512;
         guest($conf, $memory, sub { PVE::LXC::Config->parse_volume(@_) }, sub { PVE::JSONSchema::parse_property_string($PVE::LXC::Config::netconf_desc, @_) });
+    },
+    'ceph.conf' => sub {
+        my $file = temporary_file($_[0]);
+        +{ public_addr => ceph_value($file, 'mon.pve1', 'public_addr'), map { $_ => ceph_value($file, 'global', $_) } qw(mon_host public_network) };
+    },
+    'firewall/cluster.fw' => sub { firewall($_[0], 'cluster', qw(aliases groups ipset)) },
+    'nodes/pve1/host.fw' => sub { firewall($_[0], 'host') },
+    'firewall/100.fw' => sub { firewall($_[0], 'vm', qw(aliases ipset)) },
+    'vzdump.cron' => sub {
+        my @lines = split(/\n/, $_[0]);
+        +{ map { ('line ' . ($_ + 1) => cron_job($lines[$_])) } keys @lines };
+    },
+    'user.cfg' => \&users,
+    'versions' => sub {
+        my ($first, $second) = split(' ', $_[0]);
+        my $holds = sub { system('dpkg', '--compare-versions', $first, $_[0], $second) == 0 };
+        +{ order => $holds->('lt') ? -1 : $holds->('gt') ? 1 : 0 };
     },
     'list' => sub { +{ items => items($_[0]) } },
     'boolean' => sub { +{ value => text(PVE::JSONSchema::parse_boolean($_[0])) } },

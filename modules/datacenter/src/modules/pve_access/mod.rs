@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Module, ModuleResult};
 use anyhow::Context;
-use formats::facts::version_numbers;
+use formats::{package_version, user_config};
 use host::Node;
 use module_support::comma_list;
 use module_support::settings::{self, SettingsUpdate};
@@ -49,7 +49,7 @@ fn plan_and_apply(node: &Node, check_mode: bool, args: &Args, steps: &mut Steps)
         revoked,
         version: version.major,
         // pve-manager 9.2 depends on a libpve-access-control that has the parameter `regenerate`.
-        can_regenerate: version_numbers(&version.manager) >= [9, 2, 0],
+        can_regenerate: package_version::is_at_least(&version.manager, "9.2.0"),
         now: unix_seconds(node),
     };
     desired.validate(&before)?;
@@ -123,7 +123,7 @@ fn diff(before: &Config, desired: &DesiredLogins) -> Diff {
     for login in &desired.logins {
         append_privileges(&mut new, &login.name, &login.effective_privileges(desired.version));
     }
-    Diff::text(access::USERS_FILE, old, new)
+    Diff::text(user_config::PATH, old, new)
 }
 
 #[cfg(test)]

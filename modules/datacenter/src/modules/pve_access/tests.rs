@@ -4,6 +4,7 @@ use ansible_module::Invocation;
 use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
 use fake::harness::{fields, invocation, run_module};
 use fake::{Fake, Machine, golden};
+use formats::user_config;
 use host::Output;
 use serde_json::{Map, Value, json};
 
@@ -12,10 +13,13 @@ use crate::modules::pve_access_info;
 
 const EXISTING_USERS: &str = "user:root@pam:1:0:::::\nuser:jane@pve:1:0::::a person::\n";
 
+/// Puts `added` in place of the lines that contain `removed`, or at the end. Later lines may depend on it.
 fn edit(machine: &mut Machine, path: &str, removed: &str, added: &str) {
     let text = machine.read(path);
-    let remaining = text.lines().filter(|line| removed.is_empty() || !line.contains(removed));
-    machine.write(path, remaining.map(|line| format!("{line}\n")).collect::<String>() + added);
+    let is_kept = |line: &&str| removed.is_empty() || !line.contains(removed);
+    let mut lines: Vec<_> = text.split_inclusive('\n').filter(is_kept).collect();
+    lines.insert(text.split_inclusive('\n').take_while(is_kept).count(), added);
+    machine.write(path, lines.concat());
 }
 
 /// Emulates a `pvesh` call. Returns its error output, which is empty on success.
@@ -57,13 +61,13 @@ fn pvesh(machine: &mut Machine, verb: &str, path: &str, options: &[&str]) -> &'s
         }
         other => panic!("{other:?}"),
     };
-    edit(machine, access::USERS_FILE, &removed, &added);
+    edit(machine, user_config::PATH, &removed, &added);
     ""
 }
 
 fn member() -> Fake {
     let fake = Fake::member("pve1", "10.88.0.11", &golden::file_in("05-single-node/files/corosync-conf-pve"));
-    fake.write(access::USERS_FILE, EXISTING_USERS);
+    fake.write(user_config::PATH, EXISTING_USERS);
     fake.write(access::SECRETS_FILE, "");
     fake.on(|machine, cmd| {
         let args: Vec<&str> = cmd.args.iter().map(String::as_str).collect();
@@ -110,7 +114,7 @@ fn login_is_created_once_with_only_the_privileges_of_its_purpose() {
     let result = call(&fake, json!({}));
     let created = "role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\nuser:ansible@pve:1:0::::Login of a tool by sddc.pve::\n\
                 acl:1:/:ansible@pve:sddc-ansible:\ntoken:ansible@pve!api:0:0::\n";
-    assert_eq!(fake.machine().read(access::USERS_FILE), format!("{EXISTING_USERS}{created}"), "{result:?}");
+    assert_eq!(fake.machine().read(user_config::PATH), format!("{EXISTING_USERS}{created}"), "{result:?}");
     let audit_log = fake.machine().read("/var/log/pve-cluster-audit.jsonl");
     assert!(audit_log.contains("create token ansible@pve!api"), "{audit_log}");
     assert!(!format!("{result:?}{audit_log}").contains("SECRET"));
@@ -119,7 +123,7 @@ fn login_is_created_once_with_only_the_privileges_of_its_purpose() {
     let reduced =
         call(&fake, json!({"logins": [{"name": "ansible", "purposes": [], "privileges": ["VM.Audit"]}]}));
     assert_eq!(reduced["did"], json!(["update role sddc-ansible"]));
-    assert!(fake.machine().read(access::USERS_FILE).contains("role:sddc-ansible:VM.Audit:\n"));
+    assert!(fake.machine().read(user_config::PATH).contains("role:sddc-ansible:VM.Audit:\n"));
 }
 
 #[test]
@@ -127,7 +131,7 @@ fn login_without_purposes_keeps_its_privileges_or_defaults_to_read() {
     let fake = member();
     call(&fake, json!({}));
     call(&fake, json!({"logins": [{"name": "ansible"}, {"name": "new"}], "rotate": ["ansible"]}));
-    let users = fake.machine().read(access::USERS_FILE);
+    let users = fake.machine().read(user_config::PATH);
     assert!(users.contains("role:sddc-ansible:Datastore.Allocate,Datastore.Audit:\n"), "{users}");
     assert!(users.contains("role:sddc-new:Datastore.Audit,Mapping.Audit,"), "{users}");
 }
@@ -158,7 +162,7 @@ fn rotation_changes_the_secret_and_revocation_removes_everything() {
 
     assert_eq!(call(&fake, json!({"revoke": ["ansible"]}))["names"], json!([]));
     assert_eq!(
-        [access::USERS_FILE, access::SECRETS_FILE].map(|path| fake.machine().read(path)),
+        [user_config::PATH, access::SECRETS_FILE].map(|path| fake.machine().read(path)),
         [EXISTING_USERS, ""]
     );
     let rerun = call(&fake, json!({"revoke": ["ansible"]}));
@@ -199,7 +203,7 @@ fn invalid_requests_fail_without_changes() {
 fn manually_granted_permissions_are_preserved_with_a_warning() {
     let fake = member();
     call(&fake, json!({}));
-    edit(&mut fake.machine(), access::USERS_FILE, "", "group:ops:ansible@pve::\nacl:1:/vms:@ops:PVEAdmin:\n");
+    edit(&mut fake.machine(), user_config::PATH, "", "group:ops:ansible@pve::\nacl:1:/vms:@ops:PVEAdmin:\n");
     let result = call(&fake, json!({}));
     let warning = "ansible@pve has more permissions than its purposes require: it also has PVEAdmin on /vms";
     assert_eq!((&result["changed"], &result["warnings"]), (&json!(false), &json!([warning])));
@@ -253,7 +257,7 @@ fn rerun_after_a_kill_at_any_command_produces_working_logins() {
         let result = call(&fake, overrides);
         assert!(result.get("failed").is_none(), "killed at {kill_point}: {result:?}");
         assert!(["old", "new"].iter().all(|name| Config::read(&fake.node()).unwrap().secret(name).is_ok()));
-        assert!(!fake.machine().read(access::USERS_FILE).contains("gone"), "killed at {kill_point}");
+        assert!(!fake.machine().read(user_config::PATH).contains("gone"), "killed at {kill_point}");
     }
 }
 
@@ -299,7 +303,7 @@ fn token_settings(fake: &Fake, name: &str) -> (Option<u64>, bool) {
 
 fn set_expiry(fake: &Fake, time: u64) {
     let line = format!("token:ansible@pve!api:{time}:0::\n");
-    edit(&mut fake.machine(), access::USERS_FILE, "token:ansible@pve!api", &line);
+    edit(&mut fake.machine(), user_config::PATH, "token:ansible@pve!api", &line);
 }
 
 #[test]
@@ -342,11 +346,11 @@ fn new_and_rotated_tokens_comply_with_the_policy() {
         for name in ["ansible", "new"] {
             assert_eq!(token_settings(&fake, name), expected, "{policy}: {result:?}");
             let grant = format!("acl:1:/:{name}@pve!api:sddc-{name}:");
-            assert_eq!(fake.machine().read(access::USERS_FILE).contains(&grant), expected.1, "{policy}");
+            assert_eq!(fake.machine().read(user_config::PATH).contains(&grant), expected.1, "{policy}");
         }
         assert_eq!(call(&fake, json!({"logins": logins}))["changed"], false, "{policy}");
         let result = call(&fake, json!({"revoke": ["ansible", "new"]}));
-        assert_eq!(fake.machine().read(access::USERS_FILE), EXISTING_USERS, "{result:?}");
+        assert_eq!(fake.machine().read(user_config::PATH), EXISTING_USERS, "{result:?}");
     }
 }
 

@@ -10,6 +10,7 @@ use anyhow::{anyhow, bail, ensure};
 use formats::check::Selection;
 use formats::finding::{Finding, fatal_lines, warning_lines};
 use formats::ha_config::{DesiredResource, render};
+use formats::package_version;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
 use module_support::steps::Steps;
@@ -278,10 +279,8 @@ fn ensure_negative_node_affinity_supported(node: &Node, args: &Args) -> anyhow::
     let own_facts = gather(node, COMMAND_TIMEOUT);
     for facts in args.nodes.iter().filter_map(|node| node.facts()).chain([&own_facts]) {
         let Some(version) = facts.version.as_ref().map(|version| &version.manager) else { continue };
-        let numbers: Vec<u32> =
-            version.split(['.', '-', '~']).map_while(|component| component.parse().ok()).collect();
         ensure!(
-            numbers[..] >= [9, 2, 6][..],
+            package_version::is_at_least(version, "9.2.6"),
             "nothing was changed: a rule with nodes to avoid requires pve-manager 9.2.6, but {} has {version}. \
              Update that node, or list the nodes that the resources may use instead",
             facts.node

@@ -102,7 +102,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
 
 /// Returns whether the Proxmox VE firewall filters this node, and none of its files mentions the exporter's port.
 fn may_be_blocked(node: &Node) -> anyhow::Result<bool> {
-    let rules = [node.read(pve_firewall::PATH)?, node.read("/etc/pve/local/host.fw")?];
+    let rules = [node.read(pve_firewall::PATH)?, node.read(pve_firewall::HOST_PATH)?];
     Ok(pve_firewall::is_enabled(node)? && !rules.iter().flatten().any(|text| text.contains("9100")))
 }
 

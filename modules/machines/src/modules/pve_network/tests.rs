@@ -311,7 +311,7 @@ fn change_that_would_break_the_node_is_refused_without_side_effects() {
         );
     }
     let absent = || json!({"name": "vmbr1", "state": "absent"});
-    let cases: [(SetUp, Value, &str); 12] = [
+    let cases: [(SetUp, Value, &str); 13] = [
         (
             |fake| {
                 add_second_bridge(fake);
@@ -339,6 +339,14 @@ fn change_that_would_break_the_node_is_refused_without_side_effects() {
             },
             absent(),
             "which its OSDs use",
+        ),
+        (
+            |fake| {
+                add_second_bridge(fake);
+                fake.write("/etc/pve/ceph.conf", "[mon.pve1]\n\tpublic addr = 10.89.0.11:6789 # first\n");
+            },
+            json!({"name": "vmbr1", "address": "10.89.0.99/24"}),
+            "10.89.0.11, which a Ceph monitor uses",
         ),
         (
             |fake| {

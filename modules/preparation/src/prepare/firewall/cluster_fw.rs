@@ -6,7 +6,7 @@
 //! the other ports only from the network of the node's own address. The gaps differ from node to node, but all nodes
 //! share the file, so our rules list every requested port.
 
-use tools::pve_firewall;
+use formats::firewall_file;
 
 use super::ActiveRules;
 use super::rule::Rule;
@@ -22,17 +22,17 @@ const CONTROLLER_MARKER: &str = "# sddc.pve.node_prepare: controller";
 pub(super) fn with_rules(text: &str, rules: &[Rule]) -> String {
     let (controller_rules, group_rules): (Vec<&Rule>, Vec<&Rule>) =
         rules.iter().partition(|rule| rule.is_controller);
-    let text = pve_firewall::with_rules_replaced(
+    let text = firewall_file::with_rules_replaced(
         text,
         MARKER,
         &group_rules.into_iter().map(format_rule).collect::<Vec<_>>(),
     );
-    pve_firewall::with_rules_added(&text, MARKER, controller_rules.into_iter().map(format_rule).collect())
+    firewall_file::with_rules_added(&text, controller_rules.into_iter().map(format_rule).collect())
 }
 
 /// Whether the file contains any of our rules.
 pub(super) fn has_managed_rules(text: &str) -> bool {
-    !pve_firewall::marked_rules(text, MARKER).is_empty()
+    !firewall_file::marked_rules(text, MARKER).is_empty()
 }
 
 /// Formats a rule, with its parts in the order in which Proxmox VE writes them.

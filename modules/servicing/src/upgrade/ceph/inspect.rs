@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ::ceph::release;
 use anyhow::Context;
 use formats::inventory::node_name;
+use formats::package_version;
 use host::Node;
 use serde_json::Value;
 use tools::{ceph, packages};
@@ -36,12 +37,12 @@ pub fn has_source(node: &Node) -> anyhow::Result<bool> {
 
 /// Returns the release of this node's Ceph packages.
 pub fn installed_release(node: &Node) -> anyhow::Result<Option<u32>> {
-    Ok(packages::versions(node, &[PACKAGE])?.get(PACKAGE).and_then(|version| packages::major(version)))
+    Ok(packages::versions(node, &[PACKAGE])?.get(PACKAGE).and_then(|version| package_version::major(version)))
 }
 
 /// Returns the release of this node's Ceph packages, even if they are only half-installed.
 pub fn unpacked_release(node: &Node) -> anyhow::Result<Option<u32>> {
-    Ok(packages::unpacked_version(node, PACKAGE)?.and_then(|version| packages::major(&version)))
+    Ok(packages::unpacked_version(node, PACKAGE)?.and_then(|version| package_version::major(&version)))
 }
 
 /// Returns the oldest release that is running, installed on this node or still accepted by the cluster. Returns `None`
@@ -141,7 +142,7 @@ fn releases_of(versions: &Value, kind: &str) -> impl Iterator<Item = u32> {
 }
 
 fn parse_release(text: &str) -> Option<u32> {
-    packages::major(text.split_whitespace().nth(2)?)
+    package_version::major(text.split_whitespace().nth(2)?)
 }
 
 /// Runs a `ceph` command and parses its JSON output.

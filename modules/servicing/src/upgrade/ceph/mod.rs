@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use ::ceph::release;
 use anyhow::{Context, ensure};
+use formats::package_version;
 use host::paths::CEPH_UPGRADE;
 use host::{FileMode, Node, Progress};
 use operation::{Operation, Run};
@@ -109,8 +110,8 @@ fn package_problems(node: &Node, to: u32, changes: &[Change]) -> anyhow::Result<
         changes.iter().find(|candidate| candidate.name == PACKAGE)
     {
         for (since, minimum) in releases::find(to)?.version_constraints {
-            if packages::is_at_least(node, from, since)?
-                && !packages::is_at_least(node, new_version, minimum)?
+            if package_version::is_at_least(from, since)
+                && !package_version::is_at_least(new_version, minimum)
             {
                 problems.push(format!(
                     "{PACKAGE} would be upgraded to {new_version}, but {from} can only be upgraded to {minimum} or later"

@@ -18,7 +18,7 @@ fn install(fake: &Fake, manager: &str, ceph: &str) {
     let entry =
         |(name, version)| format!("Package: {name}\nStatus: install ok installed\nVersion: {version}\n\n");
     fake.write(STATUS, [("pve-manager", manager), (PACKAGE, ceph)].map(entry).concat());
-    let name = release::name(packages::major(ceph).unwrap()).unwrap();
+    let name = release::name(package_version::major(ceph).unwrap()).unwrap();
     fake.write(LIST, format!("deb http://download.proxmox.com/debian/ceph-{name} trixie no-subscription\n"));
     fake.write("/offered", format!("Inst ceph-common [{ceph}] (20.2.4-pve3 P [amd64])\n"));
 }
@@ -34,14 +34,10 @@ fn member(release: u32) -> (Fake, Answers) {
     }
     fake.on(|machine, cmd| {
         let line = cmd.line();
-        let numbers = |text: &str| {
-            text.split(|c: char| !c.is_ascii_digit()).flat_map(str::parse::<u32>).collect::<Vec<_>>()
-        };
-        let is_older = line.contains("--compare-versions") && numbers(&cmd.args[1]) < numbers(&cmd.args[3]);
         let is_new = line.contains("--simulate")
             && (line.contains("rehearsal") || machine.read(LIST).contains("tentacle"));
         let stdout = if is_new { machine.read("/offered") } else { String::new() };
-        let output = Output { code: Some(is_older.into()), stdout, ..Output::default() };
+        let output = Output { code: Some(0), stdout, ..Output::default() };
         (["env", "apt-get", "dpkg"].contains(&&*cmd.program) || line.contains("try-reload"))
             .then_some(Ok(output))
     });
