@@ -11,7 +11,6 @@ use formats::package_version;
 use formats::storages::LocalCeph;
 use host::{Cmd, Node, Progress, SecretString};
 use operation::Run;
-use serde_json::Value;
 use tools::{apt, apt_get, ceph, disks, pvesm, services};
 
 use super::facts::{conf, installed, status};
@@ -33,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs the pending steps of each stage in order.
-pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<StepLog> {
     let mut log = StepLog::default();
     for stage in STAGES {
         for step in stage(run.node, request)? {
@@ -46,7 +45,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
             }
         }
     }
-    Ok(log.into_result())
+    Ok(log)
 }
 
 /// Warns if a new storage does not become active. Older versions of pve-storage accept the storage but cannot read the

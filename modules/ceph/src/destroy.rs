@@ -195,7 +195,7 @@ pub fn osd_disks(node: &Node, own_name: &str) -> anyhow::Result<Vec<String>> {
 }
 
 /// Removes the storages, pools, OSDs and daemons, and purges Ceph from this node.
-pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<StepLog> {
     let mut log = StepLog::default();
     for id in storages(run.node)? {
         log.step(run, format!("remove storage {id}"), |run| remove_storage(run, &id))?;
@@ -208,7 +208,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
         })?;
     }
     if request.detach_only {
-        return Ok(log.into_result());
+        return Ok(log);
     }
     let has_monitors = conf(run.node)?.is_some_and(|conf| !conf.monitors.is_empty());
     if has_monitors {
@@ -272,7 +272,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     } else {
         log.step(run, "forget Ceph".to_owned(), |run| purge(run, is_last_monitor))?;
     }
-    Ok(log.into_result())
+    Ok(log)
 }
 
 fn field_values(list: &Value, key: &str) -> Vec<String> {

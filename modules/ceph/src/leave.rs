@@ -279,7 +279,7 @@ pub fn wait_for_recovery(
 
 /// Runs one of the two phases of the removal. The first marks the OSDs out. The second, after their data has moved,
 /// destroys the OSDs, wipes their disks and removes the daemons.
-pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<StepLog> {
     let mut log = StepLog::default();
     let map = Map::query(run.node)?;
     let leaving: Vec<u32> = request.existing_osds(&map).iter().map(|osd| osd.id).collect();
@@ -287,7 +287,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
         for id in leaving {
             log.step(run, format!("mark osd.{id} out"), |run| mark_out(run.node, id))?;
         }
-        return Ok(log.into_result());
+        return Ok(log);
     }
     for id in leaving {
         log.step(run, format!("destroy osd.{id}"), |run| destroy_osd(run, request, id))?;
@@ -303,7 +303,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
             })?;
         }
     }
-    Ok(log.into_result())
+    Ok(log)
 }
 
 fn mark_out(node: &Node, id: u32) -> anyhow::Result<String> {

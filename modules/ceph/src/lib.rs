@@ -36,6 +36,8 @@ use serde_json::Value;
 use tools::ceph;
 use tools::ceph::{CONF, LOCAL_CONF};
 
+use step_log::StepLog;
+
 pub use missing::{Step, pending_steps};
 
 /// Timeout for a `ceph` command. Busy monitors may respond slowly, for example while data is being moved.
@@ -98,6 +100,8 @@ pub fn destroy_target(own_name: &str) -> String {
 operation::register!(Change);
 
 impl Operation for Change {
+    type Output = StepLog;
+
     const KIND: &'static str = "ceph";
     const RESUMES_AFTER_CRASH: bool = true;
 
@@ -117,13 +121,13 @@ impl Operation for Change {
         Entry::for_cluster(cluster, vec![own_name.to_owned()])
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<StepLog> {
         run.mark(JOURNAL_MARK, &serde_json::to_string(&self)?)?;
         execute(run, &self)
     }
 
     /// Resumes an interrupted change.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<StepLog>> {
         let Some(text) = run.mark_value(JOURNAL_MARK).map(str::to_owned) else { return Ok(None) };
         let change: Change = serde_json::from_str(&text).context("cannot parse the journal mark \"ceph\"")?;
         reservation::restore(run)?;
@@ -131,7 +135,7 @@ impl Operation for Change {
     }
 }
 
-fn execute(run: &mut Run<'_>, change: &Change) -> anyhow::Result<Value> {
+fn execute(run: &mut Run<'_>, change: &Change) -> anyhow::Result<StepLog> {
     match change {
         Change::Create(request) => apply::execute(run, request),
         Change::Leave(request) => leave::execute(run, request),

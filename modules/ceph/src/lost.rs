@@ -11,7 +11,6 @@ use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
 use operation::Run;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tools::ceph;
 
 use super::facts::status;
@@ -138,7 +137,7 @@ fn current_problems(node: &Node, lost_node: &str, leftovers: &Leftovers) -> anyh
 }
 
 /// Removes the OSDs, the CRUSH bucket and the daemons of the lost node.
-pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<StepLog> {
     let lost_node = &request.lost;
     let leftovers = Leftovers::query(run.node, lost_node)?;
     let problems = current_problems(run.node, lost_node, &leftovers)?;
@@ -169,7 +168,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
     config_keys::mark_removed(run.node, lost_node)?;
     let remaining = Leftovers::query(run.node, lost_node)?;
     ensure!(remaining.is_empty(), "Ceph still has entries for {lost_node}: {}", remaining.names().join(", "));
-    Ok(log.into_result())
+    Ok(log)
 }
 
 /// Removes a daemon of the lost node with `pveceph`, which also updates ceph.conf. `pveceph` requires the daemon's

@@ -16,7 +16,7 @@ macro_rules! resumable {
             operation::audit::Entry::for_cluster(&self.cluster_name, vec![self.own.clone()])
         }
 
-        fn run(self, run: &mut operation::Run<'_>) -> anyhow::Result<serde_json::Value> {
+        fn run(self, run: &mut operation::Run<'_>) -> anyhow::Result<Self::Output> {
             run.mark(Self::KIND, &serde_json::to_string(&self)?)?;
             $run(run, &self)
         }

@@ -22,7 +22,6 @@ use operation::audit::Entry;
 use operation::hold::Hold;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use servicing::outage::restored;
 use tools::{sdn, services, sshd};
 
@@ -146,6 +145,8 @@ fn decoded(text: &str) -> anyhow::Result<Vec<u8>> {
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = ();
+
     const KIND: &'static str = "restore";
 
     fn target(&self) -> String {
@@ -156,7 +157,7 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.own.clone()])
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<()> {
         let node = run.node;
         let no_detail = |()| ((), String::new());
         // If an earlier restore was interrupted in its last step, the node has all files but pmxcfs may not be running.
@@ -213,6 +214,6 @@ impl Operation for Request {
             )
             .map(no_detail)
         })?;
-        Ok(Value::Null)
+        Ok(())
     }
 }

@@ -10,8 +10,7 @@ use formats::facts::NodeFacts;
 use host::{Deadline, Node, Progress};
 use observe::gather::gather;
 use operation::journal::Step;
-use operation::{Failed, PreviousOperation, Report, State};
-use serde_json::Value;
+use operation::{Failed, Operation, PreviousOperation, Report, State};
 use tools::names;
 
 use crate::audit::{self, AuditPolicy, Entry};
@@ -166,7 +165,7 @@ impl<'a, R: Returns<Shared = SessionOutput>> Session<'a, R> {
     }
 
     /// Runs an operation within the remaining time.
-    pub fn perform(&mut self, operation: impl operation::Operation) -> Result<Value, Failure<R>> {
+    pub fn perform<T: Operation>(&mut self, operation: T) -> Result<T::Output, Failure<R>> {
         self.prepare_operation()?;
         let remaining = self.deadline.remaining(self.node).max(Duration::from_secs(1));
         let report =
@@ -175,15 +174,22 @@ impl<'a, R: Returns<Shared = SessionOutput>> Session<'a, R> {
     }
 
     /// Starts an operation with the full timeout, and returns its ID.
-    pub fn start(&mut self, operation: impl operation::Operation) -> Result<String, Failure<R>> {
+    pub fn start(&mut self, operation: impl Operation) -> Result<String, Failure<R>> {
         self.prepare_operation()?;
         operation::begin(self.node, operation, self.timeout).map_err(|error| self.failure(error))
     }
 
     /// Returns the result of an operation if it finishes within `timeout`, or otherwise its current step.
-    pub fn follow(&mut self, id: &str, timeout: Duration) -> Result<Progress<Value>, Failure<R>> {
+    pub fn follow<T: Operation>(
+        &mut self,
+        id: &str,
+        timeout: Duration,
+    ) -> Result<Progress<T::Output>, Failure<R>> {
         Ok(match operation::follow(self.node, id, timeout).map_err(|error| self.failure(error))? {
-            Progress::Done(report) => Progress::Done(self.merge_report(report)),
+            Progress::Done(report) => {
+                let report = report.typed::<T>().map_err(|error| self.failure(error))?;
+                Progress::Done(self.merge_report(report))
+            }
             Progress::Pending(step) => Progress::Pending(step),
         })
     }
@@ -195,7 +201,7 @@ impl<'a, R: Returns<Shared = SessionOutput>> Session<'a, R> {
         Ok(())
     }
 
-    fn merge_report(&mut self, report: Report) -> Value {
+    fn merge_report<T>(&mut self, report: Report<T>) -> T {
         self.operation_steps.extend(report.steps);
         self.warnings.extend(report.warnings);
         report.result
@@ -272,11 +278,6 @@ fn refusal_error(summary: &str, problems: &[String]) -> anyhow::Error {
         [problem] => anyhow::anyhow!("{summary}: {problem}"),
         _ => anyhow::anyhow!("{summary}:\n- {}", problems.join("\n- ")),
     }
-}
-
-/// Returns the strings in a list that an operation has stored in its journal.
-pub fn strings(list: &Value) -> Vec<String> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 /// Returns the address to which the node's name resolves.

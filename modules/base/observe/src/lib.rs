@@ -48,6 +48,18 @@ pub struct ClusterView {
     pub members: Vec<String>,
 }
 
+/// A node that has just created or joined a cluster.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct NewMember {
+    /// The node name.
+    pub node: String,
+    /// The cluster as the node sees it.
+    #[serde(flatten)]
+    pub view: ClusterView,
+    /// The fingerprint of the node's API certificate.
+    pub fingerprint: Option<Fingerprint>,
+}
+
 /// Reads the cluster's corosync.conf from pmxcfs. Returns `None` on a standalone node.
 pub fn shared_conf(node: &Node) -> anyhow::Result<Option<CorosyncConf>> {
     let conf = parse_conf(node.pmxcfs().read(SHARED_CONF)?)?;

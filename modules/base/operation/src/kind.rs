@@ -4,7 +4,6 @@
 use host::Node;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::{Journal, Run, unit};
 use crate::audit::{Entry, Origin};
@@ -12,6 +11,9 @@ use crate::audit::{Entry, Origin};
 /// A kind of operation, implemented by its request type. The request may hold secrets, so after a crash only the
 /// journal is available.
 pub trait Operation: DeserializeOwned + Serialize {
+    /// The result, which is stored in the journal. A later release must be able to read it.
+    type Output: DeserializeOwned + Serialize;
+
     /// The name of the kind in journals, messages and the audit log. It is stored on disk, so it must never change.
     const KIND: &'static str;
 
@@ -39,7 +41,7 @@ pub trait Operation: DeserializeOwned + Serialize {
     }
 
     /// Performs the operation and returns its result.
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value>;
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Self::Output>;
 
     /// Returns the reason, if any, why an operation that has just failed must not be rolled back now. The operation then
     /// counts as interrupted, and the next run recovers it.
@@ -60,7 +62,7 @@ pub trait Operation: DeserializeOwned + Serialize {
 
     /// Finishes an operation whose process was killed. Returns `None` if it had not progressed far enough and must be
     /// rolled back.
-    fn finish(_run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(_run: &mut Run<'_>) -> anyhow::Result<Option<Self::Output>> {
         Ok(None)
     }
 
@@ -122,6 +124,8 @@ impl Kind {
 enum UnknownKind {}
 
 impl Operation for UnknownKind {
+    type Output = ();
+
     const KIND: &'static str = "";
 
     fn target(&self) -> String {
@@ -132,7 +136,7 @@ impl Operation for UnknownKind {
         match *self {}
     }
 
-    fn run(self, _: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, _: &mut Run<'_>) -> anyhow::Result<()> {
         match self {}
     }
 }

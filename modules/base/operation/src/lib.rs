@@ -21,10 +21,9 @@ mod unit;
 use std::fmt;
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
-use serde::Serialize;
 use serde_json::Value;
 
 use crate::audit::Origin;
@@ -46,19 +45,45 @@ const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(180);
 /// Poll interval for the journal of a running operation, which starts a new step about once a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// The result of a successful operation.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct Report {
+/// The report of a successful operation. Its result is plain JSON if the operation may be of any kind.
+#[derive(Debug)]
+pub struct Report<R = Value> {
     /// The ID of the operation's journal.
     pub id: String,
+    /// The kind of the operation.
+    pub kind: String,
     /// The steps that were run.
     pub steps: Vec<Step>,
     /// The value that the operation returned.
-    pub result: Value,
+    pub result: R,
     /// The warnings that the operation issued.
     pub warnings: Vec<String>,
     /// Whether the operation was already in progress when it was requested.
     pub attached: bool,
+}
+
+impl Report {
+    /// Returns the result if the operation is a `T`.
+    pub fn result_of<T: Operation>(&self) -> anyhow::Result<Option<T::Output>> {
+        (self.kind == T::KIND).then(|| self.parse_result::<T>()).transpose()
+    }
+
+    /// Returns the report of an operation that is known to be a `T`.
+    pub fn typed<T: Operation>(self) -> anyhow::Result<Report<T::Output>> {
+        let result = self.parse_result::<T>()?;
+        let Self { id, kind, steps, warnings, attached, .. } = self;
+        Ok(Report { id, kind, steps, result, warnings, attached })
+    }
+
+    fn parse_result<T: Operation>(&self) -> anyhow::Result<T::Output> {
+        serde_json::from_value(self.result.clone()).with_context(|| {
+            format!(
+                "the operation has succeeded, but its result in {}/{}.json cannot be read: run again",
+                journal::DIR,
+                self.id
+            )
+        })
+    }
 }
 
 /// The error of an operation that did not succeed.
@@ -207,8 +232,12 @@ pub fn recover_previous(
 }
 
 /// Runs an operation to completion, detached from this process if the host supports that.
-pub fn perform<T: Operation>(node: &Node, operation: T, timeout: Duration) -> anyhow::Result<Report> {
-    wait_for_completion(node, &begin(node, operation, timeout)?, timeout + ROLLBACK_TIMEOUT)
+pub fn perform<T: Operation>(
+    node: &Node,
+    operation: T,
+    timeout: Duration,
+) -> anyhow::Result<Report<T::Output>> {
+    wait_for_completion(node, &begin(node, operation, timeout)?, timeout + ROLLBACK_TIMEOUT)?.typed::<T>()
 }
 
 /// Starts an operation and returns its ID.
@@ -287,8 +316,8 @@ fn wait_for_completion(node: &Node, id: &str, timeout: Duration) -> anyhow::Resu
     }
     match current.state {
         State::Succeeded => {
-            let Journal { id, steps, result, warnings, .. } = current;
-            Ok(Report { id, steps, result, warnings, attached: false })
+            let Journal { id, kind, steps, result, warnings, .. } = current;
+            Ok(Report { id, kind, steps, result, warnings, attached: false })
         }
         _ => Err(Failed { journal: current }.into()),
     }

@@ -190,7 +190,7 @@ impl<'a> Run<'a> {
         let entry = operation.audit_entry();
         let remote_rollback = operation.remote_rollback();
         match operation.run(&mut self) {
-            Ok(result) => self.conclude(State::Succeeded, result, None),
+            Ok(result) => self.conclude(State::Succeeded, serde_json::to_value(result)?, None),
             Err(error) if self.node.is_terminating() => {
                 let error = error.context(SIGTERM_MESSAGE);
                 if T::RESUMES_AFTER_CRASH || is_shutting_down(self.node) {
@@ -221,7 +221,7 @@ impl<'a> Run<'a> {
         }
         let finished = if self.journal.is_rollback_incomplete() { Ok(None) } else { T::finish(&mut self) };
         match finished {
-            Ok(Some(result)) => self.conclude(State::Succeeded, result, None),
+            Ok(Some(result)) => self.conclude(State::Succeeded, serde_json::to_value(result)?, None),
             // SIGTERM ended the waits early, so their results are meaningless. The next run will retry the recovery.
             Ok(None) if self.node.is_terminating() => return Err(anyhow::anyhow!(SIGTERM_MESSAGE)),
             Err(error) if self.node.is_terminating() => return Err(error.context(SIGTERM_MESSAGE)),

@@ -14,7 +14,6 @@ use anyhow::ensure;
 use host::{Cmd, Node, Output};
 use operation::Run;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tools::ceph;
 
 use super::step_log::StepLog;
@@ -216,7 +215,7 @@ fn next_instructions(keys: &Keys) -> Vec<String> {
 }
 
 /// Runs the step. The migration tool automatically resumes any unfinished work from an earlier run.
-pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<StepLog> {
     let (mut log, pending) = (StepLog::default(), plan(run.node, request.step)?);
     ensure!(pending.problems.is_empty(), "{}", pending.problems.join("; "));
     if !pending.actions.is_empty() {
@@ -242,7 +241,7 @@ pub(super) fn execute(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Va
             Ok(String::new())
         })?;
     }
-    Ok(log.into_result())
+    Ok(log)
 }
 
 /// Extracts the reason for a failure. The tool prints everything on standard output: the reason starts with `FAIL:` and

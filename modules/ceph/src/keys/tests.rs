@@ -5,7 +5,7 @@ use fake::Fake;
 use fake::ceph::{Answers, member};
 use fake::fixtures::with_check_mode;
 use fake::harness::{fields, invocation, run_module};
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::*;
 use crate::modules::pve_ceph_keys::{MODULE, run};

@@ -8,10 +8,10 @@ use formats::corosync_conf::{AUTHKEY, ConfNode, CorosyncConf, SHARED_CONF};
 use host::{Deadline, Node};
 use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock, NODELIST_LOCK};
 use operation::{Journal, Run};
-use serde_json::{Value, json};
 
 use super::{
-    MembershipState, NewNode, RELOAD_TIMEOUT, Request, decide, join_lock, new_node_problems, quorum_options,
+    Admission, MembershipState, NewNode, RELOAD_TIMEOUT, Request, decide, join_lock, new_node_problems,
+    quorum_options,
 };
 use crate::conf_change::{conf_guard, reload};
 use crate::credential::is_same_secret;
@@ -24,7 +24,7 @@ const PVECM_LOCK: &str = "/var/lock/pvecm.lock";
 const REQUESTER_KEY_MARK: &str = "asked_by";
 
 /// Admits the requested nodes that are not in corosync.conf yet.
-pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Admission> {
     // A single-node cluster loses quorum with its first admission, so the lock could not be released and would block
     // the next admission. The lock is not needed either: no other node can write, and this node runs one operation at a
     // time.
@@ -61,7 +61,7 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         })?;
     }
     if request.for_pvecm {
-        return Ok(json!({ "admitted": [], "nodes_before": nodes_before }));
+        return Ok(Admission { admitted: Vec::new(), nodes_before });
     }
     let add_result = add_nodes(run, &decision.to_admit, lock.as_ref());
     if add_result.is_err() && !decision.incompatible_options.is_empty() {
@@ -70,8 +70,8 @@ pub fn run(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
             .context("cannot restore the quorum options that were removed from corosync.conf")?;
     }
     add_result?;
-    let names: Vec<&String> = decision.to_admit.iter().map(|new_node| &new_node.name).collect();
-    Ok(json!({ "admitted": names, "nodes_before": nodes_before }))
+    let admitted = decision.to_admit.iter().map(|new_node| new_node.name.clone()).collect();
+    Ok(Admission { admitted, nodes_before })
 }
 
 fn add_nodes(run: &mut Run<'_>, new_nodes: &[NewNode], lock: Option<&ClusterLock<'_>>) -> anyhow::Result<()> {

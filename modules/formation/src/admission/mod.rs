@@ -17,7 +17,6 @@ use observe::membership_state::MembershipState;
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 pub use apply::{encrypted_join_data, encrypted_join_data_in_batch, was_requested_by};
 
@@ -79,9 +78,20 @@ impl Request {
     }
 }
 
+/// The result of an admission.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Admission {
+    /// The nodes that were added to corosync.conf.
+    pub admitted: Vec<String>,
+    /// The number of nodes before that.
+    pub nodes_before: usize,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Admission;
+
     const KIND: &'static str = "admit";
 
     fn target(&self) -> String {
@@ -92,7 +102,7 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, self.names())
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Admission> {
         apply::run(run, &self)
     }
 }

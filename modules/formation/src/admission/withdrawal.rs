@@ -13,7 +13,6 @@ use operation::audit::Entry;
 use operation::cluster_lock::{ClusterLock, NODELIST_LOCK};
 use operation::{Journal, Operation, Run, State};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::quorumtool;
 
 use crate::admission;
@@ -181,9 +180,18 @@ fn lower_expected_votes(run: &Run<'_>, request: &Request) -> anyhow::Result<((),
     Ok(((), "this node is quorate on its own".to_owned()))
 }
 
+/// The result of a withdrawal.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub struct Withdrawal {
+    /// The node, if corosync.conf still listed it.
+    pub removed: Vec<String>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Withdrawal;
+
     const KIND: &'static str = "withdraw";
 
     fn target(&self) -> String {
@@ -194,11 +202,11 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.name.clone()])
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Withdrawal> {
         let name = self.name.clone();
         let method = decide(run.node, &self)?;
         if method == Method::NotInNodeList && !has_leftovers(run.node, &name)? {
-            return Ok(json!({ "removed": [] }));
+            return Ok(Withdrawal::default());
         }
         if method == Method::LowerExpectedVotes {
             run.step("expect one vote", |run| lower_expected_votes(run, &self))?;
@@ -210,7 +218,7 @@ impl Operation for Request {
             if has_leftovers(run.node, &name)? {
                 remove_leftovers(run, &name)?;
             }
-            return Ok(json!({ "removed": [] }));
+            return Ok(Withdrawal::default());
         }
         run.step(&format!("remove {name} from the cluster"), |run| {
             let message = delist::remove(run, &name)?;
@@ -234,7 +242,7 @@ impl Operation for Request {
         }
         remove_leftovers(run, &name)?;
         drop(lock);
-        Ok(json!({ "removed": [name] }))
+        Ok(Withdrawal { removed: vec![name.to_owned()] })
     }
 }
 

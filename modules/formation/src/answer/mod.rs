@@ -409,7 +409,7 @@ fn ensure_audited(node: &Node, token: Option<&RegisteredToken>) -> anyhow::Resul
 
 /// Runs an operation. Returns `Busy` if another operation occupies the member, to distinguish that from a failure of
 /// this one.
-fn perform(node: &Node, member_operation: impl Operation) -> anyhow::Result<Report> {
+fn perform<T: Operation>(node: &Node, member_operation: T) -> anyhow::Result<Report<T::Output>> {
     operation::perform(node, member_operation, ADMISSION_TIMEOUT).map_err(|error| {
         if error.is::<operation::Failed>() { error } else { Busy(format!("{error:#}")).into() }
     })

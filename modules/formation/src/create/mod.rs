@@ -11,12 +11,11 @@ use anyhow::{Context, ensure};
 use formats::corosync_conf::{self, AUTHKEY, CorosyncConf, LOCAL_CONF, LinkAddress, SHARED_CONF};
 use formats::root_keys;
 use host::{Cmd, Node};
-use observe::ClusterView;
+use observe::{ClusterView, NewMember};
 use operation::audit::Entry;
 use operation::snapshot::{self, Snapshot};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::{lrm, names, services, sshd};
 
 use crate::credential::authorized_keys;
@@ -100,6 +99,8 @@ pub fn name_problem(name: &str) -> Option<String> {
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = NewMember;
+
     const KIND: &'static str = "create";
 
     fn target(&self) -> String {
@@ -114,7 +115,7 @@ impl Operation for Request {
         preparation::link_probe::unit::release_ports(node)
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<NewMember> {
         run.step("take a snapshot", |run| {
             let id = run.id().to_owned();
             // The snapshot is recorded before it is created, so that it is cleaned up no matter where the operation is
@@ -165,7 +166,7 @@ impl Operation for Request {
     }
 
     /// Completes an interrupted creation if the cluster exists and is quorate.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<NewMember>> {
         let Some(cluster_name) = run.mark_value("began").map(str::to_owned) else { return Ok(None) };
         let quorum_deadline = run.deadline.within(run.node, RESUME_QUORUM_TIMEOUT);
         if !run.node.exists(LOCAL_CONF) {
@@ -231,7 +232,7 @@ impl Operation for Request {
     }
 }
 
-fn complete(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result<Value> {
+fn complete(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result<NewMember> {
     let fingerprint = run.step("wait for the API", |run| {
         let address = names::own_address(run.node)?;
         let api = observe::wait_for_api(run.node, address, run.deadline)?;
@@ -241,13 +242,7 @@ fn complete(run: &mut Run<'_>, view: &ClusterView, name: &str) -> anyhow::Result
     unshare_cloud_init_blocks(run)?;
     side_effects::restore_root_login_setting(run)?;
     snapshot::discard(run.node, run.id())?;
-    Ok(json!({
-        "cluster": view.cluster,
-        "config_version": view.config_version,
-        "members": view.members,
-        "fingerprint": fingerprint,
-        "node": name,
-    }))
+    Ok(NewMember { node: name.to_owned(), view: view.clone(), fingerprint: Some(fingerprint) })
 }
 
 /// Removes the cloud-init entries that block root login from the shared authorized_keys, if this node's own key file

@@ -9,8 +9,8 @@ use anyhow::Context;
 use formats::corosync_conf::LOCAL_CONF;
 use formats::pmxcfs::certificate_path;
 use host::{Deadline, Node};
+use observe::NewMember;
 use operation::{Journal, Run};
-use serde_json::Value;
 use tools::{names, quorumtool};
 
 use super::finish::{self, ApiRestart};
@@ -77,7 +77,7 @@ pub fn ensure_recoverable(node: &Node, journal: &Journal, is_leaving: bool) -> a
 
 /// Finishes a join whose process was killed, if corosync has made the node a quorate member in the meantime. In that
 /// case the other members already depend on the node.
-pub(super) fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+pub(super) fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<NewMember>> {
     let Some(cluster_name) = run.mark_value("cluster_name").map(str::to_owned) else { return Ok(None) };
     if run.mark_value("pvecm").is_some() {
         api::kill_unit_processes(run.node);

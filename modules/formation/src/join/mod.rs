@@ -27,13 +27,13 @@ use formats::corosync_conf::{LOCAL_CONF, LinkAddress};
 use ha::awaiting_disks;
 use host::Node;
 use host::https::Fingerprint;
+use observe::NewMember;
 use operation::RemoteRollback;
 use operation::audit::Entry;
 use operation::snapshot::{self, Snapshot};
 use operation::{Journal, Operation, Run};
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::sshd;
 
 use crate::credential::seal;
@@ -176,6 +176,8 @@ pub fn target(node: &str, cluster_name: &str) -> String {
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = NewMember;
+
     const KIND: &'static str = "join";
     const MAY_WAIT: bool = true;
 
@@ -209,7 +211,7 @@ impl Operation for Request {
         after_crash::ensure_recoverable(node, journal, is_leaving)
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<NewMember> {
         if matches!(self.method, JoinMethod::Brokered { .. }) {
             run.set_remote_leftovers(Some(withdraw::STILL_LISTED_HINT));
         }
@@ -258,7 +260,7 @@ impl Operation for Request {
         conclude(run, &self.cluster_name, &self.node)
     }
 
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<NewMember>> {
         after_crash::finish(run)
     }
 
@@ -270,7 +272,7 @@ impl Operation for Request {
 }
 
 /// Verifies the membership one last time, and removes what was only needed for the join.
-fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result<Value> {
+fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result<NewMember> {
     // PVE rewrites the shared keys for every joining node, and may have restored lines that were removed.
     root_keys::unblock(run)?;
     root_keys::report_forced_commands(run)?;
@@ -291,14 +293,7 @@ fn conclude(run: &mut Run<'_>, cluster_name: &str, name: &str) -> anyhow::Result
         );
         let fingerprint = observe::own_certificate(run.node)?;
         let detail = format!("{} online, config version {}", view.members.join(", "), view.config_version);
-        let result = json!({
-            "node": name,
-            "cluster": view.cluster,
-            "config_version": view.config_version,
-            "members": view.members,
-            "fingerprint": fingerprint,
-        });
-        Ok((result, detail))
+        Ok((NewMember { node: name.to_owned(), view, fingerprint }, detail))
     })?;
     // The key was valid for this join only, and the snapshot contains the keys of the former standalone node.
     seal::remove_keys(run.node)?;

@@ -20,7 +20,7 @@ use operation::audit::Entry;
 use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock, NODELIST_LOCK};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use tools::lrm::{self, ManagerStatus};
 use tools::{names, pmxcfs, services};
 
@@ -56,9 +56,15 @@ pub struct Request {
     pub services: Option<Vec<String>>,
 }
 
+/// The result of a name change, which is stored as an empty object.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Renamed {}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Renamed;
+
     const KIND: &'static str = "rename";
     const RESUMES_AFTER_CRASH: bool = true;
 
@@ -70,12 +76,12 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.rename.from.clone(), self.rename.to.clone()])
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Renamed> {
         run.mark(REQUEST_MARK, &json!(self).to_string())?;
         self.apply(run)
     }
 
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Renamed>> {
         Self::from_journal(run)?.map(|request| request.apply(run)).transpose()
     }
 
@@ -108,7 +114,7 @@ impl Request {
         request.context("the request in the journal cannot be parsed")
     }
 
-    fn apply(&self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn apply(&self, run: &mut Run<'_>) -> anyhow::Result<Renamed> {
         let (node, rename) = (run.node, &self.rename);
         step(run, "record the change", |run| {
             observe::wait_until_writable(node, run.deadline)?;
@@ -142,7 +148,7 @@ impl Request {
         })?;
         step(run, "arm HA", |run| self.arm_ha(run))?;
         self.record(node, Some(Rename { is_applied: true, ..rename.clone() }))?;
-        Ok(json!({}))
+        Ok(Renamed {})
     }
 
     /// Restores the previous state, and returns whether that is still possible.

@@ -8,7 +8,6 @@ use host::{Cmd, Node, Progress};
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tools::{apt, apt_get, efi, grub, names, nic_names, packages, reboot_required, services};
 
 use super::boot;
@@ -44,6 +43,8 @@ pub struct Request {
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = ();
+
     const KIND: &'static str = "debian";
     const RESUMES_AFTER_CRASH: bool = true;
 
@@ -55,12 +56,12 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, self.name.iter().cloned().collect())
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<()> {
         run.mark(MARK, &serde_json::to_string(&self)?)?;
         self.run_next_stage(run)
     }
 
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<()>> {
         let request = run.mark_value(MARK).map(serde_json::from_str::<Self>).transpose()?;
         request.map(|request| request.run_next_stage(run)).transpose()
     }
@@ -84,7 +85,7 @@ impl Request {
         Ok(())
     }
 
-    fn run_next_stage(&self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run_next_stage(&self, run: &mut Run<'_>) -> anyhow::Result<()> {
         let mut record = Record::read(run.node)?.unwrap_or_default();
         record.confirm_timeout = self.undo_after;
         match record.stage {
@@ -109,7 +110,7 @@ impl Request {
             Stage::Cleanup => cleanup(run, &mut record)?,
             Stage::Done => {}
         }
-        Ok(Value::Null)
+        Ok(())
     }
 
     /// Prepares the kernel stage. Everything that a rollback needs must be in place before any package script runs.

@@ -7,8 +7,8 @@ use fake::Fake;
 use host::Output;
 use membership::leave::reset::Request;
 use operation::audit::{self, Entry, LOG, log};
-use operation::{Journal, State};
-use serde_json::Value;
+use operation::{Journal, Operation, Report, State};
+use serde_json::{Value, json};
 
 use super::fixture::{File, Fixture, assert_round_trip};
 
@@ -155,5 +155,70 @@ fn version_1_copies_are_pruned_before_newer_ones() {
     let report = operation::perform(&fake.node(), request, Duration::from_secs(120)).unwrap();
     let remaining = fake.node().list(dir).unwrap();
     assert_eq!((remaining.len(), &remaining[..9]), (10, &names[1..]));
-    assert_eq!(report.result["copy"], format!("{dir}/{}", remaining[9]));
+    assert_eq!(report.result.copy, format!("{dir}/{}", remaining[9]));
+}
+
+/// Returns whether the result is that of a `T`. If so, asserts that it is read, and written again as it was.
+fn is_result_of<T: Operation>(kind: &str, result: &Value) -> bool {
+    let report = Report {
+        id: String::new(),
+        kind: kind.to_owned(),
+        steps: Vec::new(),
+        result: result.clone(),
+        warnings: Vec::new(),
+        attached: true,
+    };
+    let Some(typed) = report.result_of::<T>().unwrap() else { return false };
+    assert_eq!(json!(typed), *result, "{kind}");
+    true
+}
+
+#[test]
+fn results_of_earlier_releases_are_read_and_keep_their_form() {
+    let fixtures = ["history-pve1", "history-pve2"].map(Fixture::read);
+    let stored =
+        fixtures.iter().flat_map(journals).map(|file| serde_json::from_str::<Journal>(&file.text).unwrap());
+    let mut results: Vec<_> = stored
+        .filter(|journal| journal.state == State::Succeeded)
+        .map(|journal| (journal.kind, journal.result))
+        .collect();
+    assert!(results.len() > 5, "{results:?}");
+    let guests = json!([{"vmid": 100, "kind": "lxc", "to": "pve2"}]);
+    results.extend(
+        [
+            ("ceph", json!({"did": ["write ceph.conf"]})),
+            ("links", json!({"config_version": 4})),
+            ("remove", json!({"removed": "pve3", "copy": null, "config_version": null})),
+            ("maintenance", json!({"moved": guests, "stopped": []})),
+            (
+                "maintenance",
+                json!({"moved": guests, "stopped": [{"vmid": 101, "kind": "qemu"}], "report": []}),
+            ),
+            ("update", json!({"reboot": ["a new kernel"]})),
+            ("shutdown", json!({"members": ["pve1"]})),
+            ("start", json!({"started": [100], "waiting": null})),
+        ]
+        .map(|(kind, result)| (kind.to_owned(), result)),
+    );
+    let readers = [
+        is_result_of::<ceph::Change>,
+        is_result_of::<formation::admission::Request>,
+        is_result_of::<formation::admission::withdrawal::Request>,
+        is_result_of::<formation::create::Request>,
+        is_result_of::<formation::join::Request>,
+        is_result_of::<membership::leave::removal::Request>,
+        is_result_of::<membership::leave::reset::Request>,
+        is_result_of::<repair::links::Request>,
+        is_result_of::<servicing::maintenance::Request>,
+        is_result_of::<servicing::maintenance::update::Request>,
+        is_result_of::<servicing::outage::shutdown::Request>,
+        is_result_of::<servicing::outage::start::Request>,
+    ];
+    for (kind, result) in results {
+        assert_eq!(readers.iter().filter(|reads| reads(&kind, &result)).count(), 1, "{kind}");
+    }
+    // Release 1.1.0 did not store `waiting`.
+    let started: servicing::outage::start::Started =
+        serde_json::from_value(json!({"started": [100]})).unwrap();
+    assert_eq!((started.started, started.waiting), (vec![100], None));
 }

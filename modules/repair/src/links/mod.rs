@@ -18,7 +18,7 @@ use operation::audit::Entry;
 use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock, NODELIST_LOCK};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 pub use desired::desired_links;
 pub use inspect::{LinkStatus, inspect};
@@ -79,9 +79,18 @@ fn ensure_deliverable(node: &Node) -> anyhow::Result<()> {
     conf_guard::ensure_none(&refusals)
 }
 
+/// The result of a change of the links.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct LinksChanged {
+    /// The version of corosync.conf afterwards.
+    pub config_version: Option<u64>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = LinksChanged;
+
     const KIND: &'static str = "links";
 
     fn target(&self) -> String {
@@ -93,12 +102,12 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, nodes.collect())
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<LinksChanged> {
         run.mark(REQUEST_MARK, &json!(self).to_string())?;
         self.apply_changes(run, Direction::Forward)
     }
 
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<LinksChanged>> {
         Self::resumable_request(run)?
             .map(|request| request.apply_changes(run, Direction::Forward))
             .transpose()
@@ -183,7 +192,7 @@ impl Request {
         }
     }
 
-    fn apply_changes(&self, run: &mut Run<'_>, direction: Direction) -> anyhow::Result<Value> {
+    fn apply_changes(&self, run: &mut Run<'_>, direction: Direction) -> anyhow::Result<LinksChanged> {
         let target_links = if direction == Direction::Forward { &self.desired } else { &self.previous };
         if run.mark_value(VERSION_MARK).is_some() {
             // The last write may still be propagating. If it was rejected or a member is offline, the inspection below
@@ -200,7 +209,7 @@ impl Request {
                 None if status.is_rejected => {
                     ("write the links that run".to_owned(), target_links.clone(), None)
                 }
-                None => return Ok(json!({ "config_version": status.conf.config_version() })),
+                None => return Ok(LinksChanged { config_version: status.conf.config_version() }),
             };
             let version = run.step(&step_name, |run| {
                 let version = self.write(run, &status, &links)?;

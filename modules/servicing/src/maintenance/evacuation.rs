@@ -6,18 +6,17 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use host::{Deadline, Node, Progress};
 use operation::Run;
-use serde_json::{Value, json};
 use tools::{ceph, ha_manager, lrm};
 
 use super::inspect::{has_ha, is_managed, running_guests, split_by_ha};
 use super::migration::{IncompatibleCpu, migrate};
 use super::power::{is_running, shut_down_all};
-use super::{MovedGuest, POLL_INTERVAL, Record, Request, TOOL_TIMEOUT, busy};
+use super::{GuestChanges, MovedGuest, POLL_INTERVAL, Record, Request, TOOL_TIMEOUT, busy};
 
 /// Number of failed migrations of an HA guest after which the operation gives up.
 const MAX_FAILED_MIGRATIONS: usize = 2;
 
-pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<GuestChanges> {
     let own_name = &request.own;
     // The record is written before the first guest moves, so that a run after a crash knows where the guests are.
     run.step("write down where the guests go", |run| {
@@ -90,7 +89,7 @@ pub(super) fn evacuate(run: &mut Run<'_>, request: &Request) -> anyhow::Result<V
     if !request.is_temporary {
         Record::update(run.node, own_name, |record| *record = record.clone().into_permanent())?;
     }
-    Ok(json!({ "moved": moved, "stopped": request.stops, "report": request.report }))
+    Ok(GuestChanges { moved, stopped: request.stops.clone(), report: Some(request.report.clone()) })
 }
 
 /// Returns the record to which an evacuation adds its changes. It keeps the administrator's earlier maintenance apart,

@@ -42,7 +42,6 @@ pub use operation::maintenance_record::{
 };
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 pub use destination::RELEASE_PRECHECK;
 pub(crate) use destination::{ZFS_FORECAST, zfs_refusal};
@@ -146,9 +145,23 @@ pub fn target(own_name: &str, action: &Action) -> String {
     }
 }
 
+/// The result of a maintenance operation.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct GuestChanges {
+    /// The guests that were migrated, or remain to be migrated back.
+    pub moved: Vec<MovedGuest>,
+    /// The guests that were shut down.
+    pub stopped: Vec<StoppedGuest>,
+    /// The report of the request. A return to service has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub report: Option<Vec<String>>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = GuestChanges;
+
     const KIND: &'static str = "maintenance";
     const RESUMES_AFTER_CRASH: bool = true;
 
@@ -160,13 +173,13 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.target()])
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<GuestChanges> {
         run.mark(MARK, &serde_json::to_string(&self)?)?;
         run_phases(run, &self)
     }
 
     /// Resumes an interrupted operation.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<GuestChanges>> {
         stored_request(run)?.map(|request| run_phases(run, &request)).transpose()
     }
 
@@ -213,7 +226,7 @@ fn stored_request(run: &Run<'_>) -> anyhow::Result<Option<Request>> {
     run.mark_value(MARK).map(parse).transpose()
 }
 
-fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<GuestChanges> {
     match &request.action {
         Action::Evacuate => evacuate(run, request),
         Action::Return { with_guests } => reinstate(run, request, *with_guests),

@@ -5,14 +5,13 @@ use ha::awaiting_disks;
 use observe::membership_state::MembershipState;
 use operation::Run;
 use operation::journal::unix_seconds;
-use serde_json::{Value, json};
 use tools::guests::Kind;
 use tools::{ceph, ha_manager};
 
 use super::inspect::{guests_migrated_from, has_ha, is_awaiting_disks, split_by_ha};
 use super::migration::migrate;
 use super::power::{is_running, shut_down_all, start_all};
-use super::{MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT, ha_return};
+use super::{GuestChanges, MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT, ha_return};
 use crate::outage::start::await_node;
 
 /// Number of seconds after which a guest that is still running is assumed to have ignored its shutdown request.
@@ -20,7 +19,11 @@ const SHUTDOWN_PENDING_SECONDS: u64 = 3600;
 /// ID of the check that fails if a guest does not start again.
 const GUEST_OFF: &str = "guest-off";
 
-pub(super) fn reinstate(run: &mut Run<'_>, request: &Request, with_guests: bool) -> anyhow::Result<Value> {
+pub(super) fn reinstate(
+    run: &mut Run<'_>,
+    request: &Request,
+    with_guests: bool,
+) -> anyhow::Result<GuestChanges> {
     let moved = return_to_service(run, request, with_guests, true)?;
     ha_return::complete(run, request)?;
     if has_ha(run.node)? {
@@ -30,7 +33,7 @@ pub(super) fn reinstate(run: &mut Run<'_>, request: &Request, with_guests: bool)
             ));
         }
     }
-    Ok(json!({ "moved": moved, "stopped": [] }))
+    Ok(GuestChanges { moved, stopped: Vec::new(), report: None })
 }
 
 /// Returns the node to service. The result lists the guests that still have to be migrated back. HA moves its own
@@ -151,7 +154,11 @@ fn split_by_pending_shutdown(
     Ok((pending, others))
 }
 
-pub(super) fn migrate_guests_back(run: &mut Run<'_>, request: &Request, to: &str) -> anyhow::Result<Value> {
+pub(super) fn migrate_guests_back(
+    run: &mut Run<'_>,
+    request: &Request,
+    to: &str,
+) -> anyhow::Result<GuestChanges> {
     let own_name = &request.own;
     let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
     if !MembershipState::query(run.node, &conf)?.online.contains(to) {
@@ -173,7 +180,7 @@ pub(super) fn migrate_guests_back(run: &mut Run<'_>, request: &Request, to: &str
         guest.to == *own_name && !request.remaining_guests.contains(&guest.vmid)
     })?;
     ensure!(request.obstacles.is_empty(), cannot_return_message(&request.obstacles));
-    Ok(json!({ "moved": guests, "stopped": [], "report": request.report }))
+    Ok(GuestChanges { moved: guests, stopped: Vec::new(), report: Some(request.report.clone()) })
 }
 
 /// Formats the error message for guests that cannot be migrated back.

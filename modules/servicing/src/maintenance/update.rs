@@ -8,7 +8,6 @@ use formats::package_version;
 use host::{Cmd, Node};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::apt::{self, Change};
 use tools::{efi, grub, packages, reboot_required};
 
@@ -210,13 +209,22 @@ fn new_kernel(change: &Change) -> Option<&str> {
     (change.from.is_none() && change.to.is_some() && version.ends_with("-pve")).then_some(version)
 }
 
+/// The result of an update.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Updated {
+    /// The reasons to reboot the node.
+    pub reboot: Vec<String>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Updated;
+
     resumable!(kind: "update", target: target, run: |run, _| run_phases(run));
 
     /// Resumes an interrupted update.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Updated>> {
         if run.mark_value(Self::KIND).is_none() {
             return Ok(None);
         }
@@ -224,7 +232,7 @@ impl Operation for Request {
     }
 }
 
-fn run_phases(run: &mut Run<'_>) -> anyhow::Result<Value> {
+fn run_phases(run: &mut Run<'_>) -> anyhow::Result<Updated> {
     run.step("update the packages", |run| {
         // Allow extra time, so that dpkg is not killed just after the deadline has passed.
         let timeout = run.deadline.remaining(run.node) + Duration::from_secs(120);
@@ -240,7 +248,7 @@ fn run_phases(run: &mut Run<'_>) -> anyhow::Result<Value> {
     })?;
     let reboot = reboots::current_reasons(run.node)?;
     reboots::record_attempt(run.node, &reboot)?;
-    Ok(json!({ "reboot": reboot.pending }))
+    Ok(Updated { reboot: reboot.pending })
 }
 
 #[cfg(test)]

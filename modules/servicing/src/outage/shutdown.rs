@@ -12,7 +12,6 @@ use host::{Deadline, Node};
 use operation::audit::Entry;
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::lrm::ManagerStatus;
 use tools::{ceph, member_ssh, names};
 
@@ -57,9 +56,18 @@ pub fn target(cluster_name: &str) -> String {
     format!("cluster {cluster_name:?}")
 }
 
+/// The result of a shutdown.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct PoweredOff {
+    /// The nodes that are powering off.
+    pub members: Vec<String>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = PoweredOff;
+
     const KIND: &'static str = "shutdown";
 
     fn target(&self) -> String {
@@ -70,7 +78,7 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, Vec::new())
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<PoweredOff> {
         let mut shutdown = Shutdown::new(run.node, run.deadline)?;
         let preparatory_steps = PREPARATORY_STEPS.iter().map(|step| (step, !self.is_forced));
         for ((name, step), aborts_on_failure) in
@@ -89,7 +97,7 @@ impl Operation for Request {
             }
             shutdown.notes.drain(..).for_each(|note| run.warn(note));
         }
-        Ok(json!({ "members": shutdown.members.keys().collect::<Vec<_>>() }))
+        Ok(PoweredOff { members: shutdown.members.keys().cloned().collect() })
     }
 }
 

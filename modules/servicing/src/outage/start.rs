@@ -12,7 +12,6 @@ use operation::audit::Entry;
 use operation::hold::{self, Hold};
 use operation::{Deferred, Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::guests::{self, Kind};
 use tools::{ceph, names, pvesm, sdn, services};
 
@@ -70,9 +69,20 @@ pub fn target(own_name: &str) -> String {
     format!("the guests of {own_name}")
 }
 
+/// The result of a start.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Started {
+    /// The IDs of the guests that were started.
+    pub started: Vec<u32>,
+    /// What the release of the cluster still waits for.
+    pub waiting: Option<String>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Started;
+
     const KIND: &'static str = KIND;
     const RESUMES_AFTER_CRASH: bool = true;
 
@@ -84,7 +94,7 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.own.clone()])
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Started> {
         let node = run.node;
         let hold = Hold::load(node)?.unwrap_or_default();
         run.step("prepare the node", |run| self.prepare(run).map(|()| ((), String::new())))?;
@@ -139,9 +149,7 @@ impl Operation for Request {
         }
         let waiting = release_result?;
         AT_BOOT.clear(node)?;
-        Ok(
-            json!({ "started": hold.guests.iter().map(|guest| guest.vmid).collect::<Vec<_>>(), "waiting": waiting }),
-        )
+        Ok(Started { started: hold.guests.iter().map(|guest| guest.vmid).collect(), waiting })
     }
 }
 

@@ -7,7 +7,6 @@ use formats::finding::{Finding, fatal_lines};
 use host::{Cmd, Node};
 use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tools::apt::{self, Change};
 use tools::upgrade_checklist::Level;
 use tools::{efi, nic_names, packages, reboot_required, systemd_boot};
@@ -53,11 +52,13 @@ pub fn target(own_name: &str) -> String {
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = ();
+
     resumable!(kind: "upgrade", target: target, run: upgrade);
 
     /// Resumes the upgrade if dpkg had already started. Otherwise the upgrade is rolled back, so that the cluster is
     /// checked again before the point of no return.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<()>> {
         match Record::load(run.node)?.filter(|record| record.stage != Stage::Fetching) {
             Some(mut record) => install(run, releases::find(record.to)?, &mut record).map(Some),
             None => Ok(None),
@@ -80,7 +81,7 @@ impl Operation for Request {
     }
 }
 
-fn upgrade(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn upgrade(run: &mut Run<'_>, request: &Request) -> anyhow::Result<()> {
     let release = releases::find(request.to)?;
     let mut record = match Record::load(run.node)? {
         Some(record) => record,
@@ -131,7 +132,7 @@ fn prepare(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
     })
 }
 
-fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow::Result<Value> {
+fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow::Result<()> {
     let fix_sources = |node: &Node| {
         sources::write(node, &sources::disable_new_enterprise_sources(&sources::read(node)?, &record.sources))
             .map(drop)
@@ -162,7 +163,7 @@ fn install(run: &mut Run<'_>, release: &Release, record: &mut Record) -> anyhow:
         Ok(((), detail))
     })?;
     record.save(run.node, Stage::Installed)?;
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Verifies that the node will boot and accept SSH logins afterwards. Returns the detail text for the journal step.

@@ -4,7 +4,7 @@ pub mod spec;
 
 use ansible_module::{Failure, Module, ModuleResult};
 use host::Node;
-use module_support::session::{Session, strings};
+use module_support::session::Session;
 use operation::Operation;
 use tools::ceph;
 
@@ -89,7 +89,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let result = session.perform(Change::Create(request))?;
     session.warnings.extend(restore_warnings()?);
     // Which daemons can be restored is known only once the packages are installed.
-    let did = strings(&result["did"]);
+    let did = result.completed;
     Ok(session
         .outcome(true, format!("completed on {own_name}: {}", did.join(", ")))
         .returning(Output { did }))

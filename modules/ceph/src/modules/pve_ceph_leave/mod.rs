@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use formats::inventory::is_node_name;
 use host::{Deadline, Node};
-use module_support::session::{Session, strings};
+use module_support::session::Session;
 use operation::Operation;
 
 use crate::leave::{self, Request};
@@ -111,7 +111,7 @@ fn remove_daemons(node: &Node, check_mode: bool, args: Args) -> ModuleResult<Out
     }
     let mut perform = |session: &mut Session<'_, Output>, request: &Request| -> Result<(), Failure<Output>> {
         let result = session.perform(Change::Leave(request.clone()))?;
-        completed_steps.extend(strings(&result["did"]));
+        completed_steps.extend(result.completed);
         Ok(())
     };
     if progress.is_some() && request.existing_osds(&map).iter().any(|osd| osd.is_in) {
@@ -169,7 +169,7 @@ fn remove_lost_node(node: &Node, check_mode: bool, args: Args, lost_node: String
     let request = lost::Request { cluster_name: args.cluster_name, own: own_name, lost: lost_node.clone() };
     let result = session.perform(Change::RemoveLostNode(request))?;
     let outcome = session.outcome(true, format!("removed the Ceph entries for {lost_node}: {names}"));
-    Ok(outcome.returning(status(true, strings(&result["did"]))))
+    Ok(outcome.returning(status(true, result.completed)))
 }
 
 fn destroy_ceph(node: &Node, check_mode: bool, args: Args, fsid: String) -> ModuleResult<Output> {
@@ -213,11 +213,11 @@ fn destroy_ceph(node: &Node, check_mode: bool, args: Args, fsid: String) -> Modu
     let result = session.perform(Change::Destroy(request))?;
     if args.unmount {
         let outcome = session.outcome(true, format!("{own_name} no longer uses any storage on Ceph"));
-        return Ok(outcome.returning(status(false, strings(&result["did"]))));
+        return Ok(outcome.returning(status(false, result.completed)));
     }
     Ok(session
         .outcome(true, format!("Ceph was removed from {own_name}"))
-        .returning(status(true, strings(&result["did"]))))
+        .returning(status(true, result.completed)))
 }
 
 #[cfg(test)]

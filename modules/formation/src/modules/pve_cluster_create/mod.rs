@@ -64,7 +64,7 @@ fn apply(session: &mut Session<'_, Output>, args: &Args, plan: &Plan) -> Result<
     let mut changes = Changes::none(&session.facts);
     if let ClusterPlan::Create { request, .. } = &plan.cluster {
         former_lock::ensure_owned(node, args)?;
-        changes.membership = serde_json::from_value(session.perform(request.clone())?)?;
+        changes.membership = session.perform(request.clone())?.into();
         changes.new_conf = node.read(SHARED_CONF)?;
     }
     changes.revoked = tokens::revoke(node, args, &plan.unneeded_tokens, &mut session.warnings);

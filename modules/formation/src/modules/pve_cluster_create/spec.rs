@@ -11,6 +11,7 @@ use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::session::SessionOutput;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LINK, NODE_IDS, REQUIRES_ROOT, TIMEOUT_RANGE, VOTES};
+use observe::NewMember;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -149,8 +150,8 @@ pub struct Present {
     pub membership: Membership,
 }
 
-/// The cluster as a member sees it. The operations that create and join a cluster store the same fields.
-#[derive(Deserialize, Returns)]
+/// The cluster as a member sees it.
+#[derive(Returns)]
 pub struct Membership {
     /// Names of the nodes that are online, as seen from this node.
     #[result(sample = ["pve1", "pve2"])]
@@ -160,6 +161,16 @@ pub struct Membership {
     pub config_version: Option<u64>,
     /// SHA-256 fingerprint of the certificate that the node's API serves.
     pub fingerprint: Option<String>,
+}
+
+impl From<NewMember> for Membership {
+    fn from(NewMember { view, fingerprint, .. }: NewMember) -> Self {
+        Self {
+            members: view.members,
+            config_version: Some(view.config_version),
+            fingerprint: fingerprint.map(String::from),
+        }
+    }
 }
 
 impl From<&NodeFacts> for Membership {

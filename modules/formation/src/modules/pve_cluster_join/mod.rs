@@ -112,7 +112,7 @@ fn apply(session: &mut Session<'_, Output>, args: &Args, change: Change) -> Modu
         );
         session.warnings.extend(warnings);
     }
-    Ok(report::joined(session, args, &effects, serde_json::from_value(membership)?))
+    Ok(report::joined(session, args, &effects, membership.into()))
 }
 
 #[cfg(test)]

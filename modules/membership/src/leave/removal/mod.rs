@@ -22,7 +22,6 @@ use operation::audit::Entry;
 use operation::cluster_lock::{ClusterLock, NODELIST_LOCK};
 use operation::{Operation, Run, safety_copy};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::quorumtool;
 
 pub use inspect::{Facts, inspect};
@@ -84,9 +83,22 @@ impl Request {
     }
 }
 
+/// The result of a removal.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Removal {
+    /// The name of the node.
+    pub removed: String,
+    /// The path of the backup of its directory, if it had one.
+    pub copy: Option<String>,
+    /// The version of corosync.conf afterwards.
+    pub config_version: Option<u64>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Removal;
+
     const KIND: &'static str = "remove";
     const RESUMES_AFTER_CRASH: bool = true;
 
@@ -98,7 +110,7 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.name.clone()])
     }
 
-    fn run(mut self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(mut self, run: &mut Run<'_>) -> anyhow::Result<Removal> {
         let facts = inspect(run.node, &self)?;
         // Record the addresses, because they cannot be looked up once the node is removed from corosync.conf.
         self.addresses.clone_from(&facts.addresses);
@@ -107,7 +119,7 @@ impl Operation for Request {
     }
 
     /// Resumes a removal whose process was killed.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Removal>> {
         let Some(text) = run.mark_value(REQUEST_MARK) else { return Ok(None) };
         let request: Request =
             serde_json::from_str(text).context("cannot parse the journal mark \"remove\"")?;
@@ -115,7 +127,7 @@ impl Operation for Request {
     }
 }
 
-fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Removal> {
     let deadline = run.deadline.within(run.node, LOCK_TIMEOUT);
     let lock = ClusterLock::acquire_for(run, NODELIST_LOCK, deadline)?;
     // The state may have changed before the lock was acquired.
@@ -165,7 +177,7 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         facts_after.leftovers.paths().join(", ")
     );
     let version = observe::shared_conf(run.node)?.and_then(|conf| conf.config_version());
-    Ok(json!({ "removed": request.name, "copy": backup_path, "config_version": version }))
+    Ok(Removal { removed: request.name.clone(), copy: backup_path, config_version: version })
 }
 
 /// Runs `pvecm delnode`, and verifies that corosync on this node no longer counts the removed node's vote. If another

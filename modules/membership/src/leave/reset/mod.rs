@@ -23,7 +23,6 @@ use operation::{Journal, Operation, Run, State, safety_copy};
 use repair::qdevice;
 use repair::trust::revoked_keys;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::{mounts, names, services, sshd};
 
 /// Directory for the backup copies of /etc/pve, one from before each reset.
@@ -72,9 +71,24 @@ pub struct OtherNode {
     pub addresses: Vec<String>,
 }
 
+/// The result of a reset.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Reset {
+    /// The name of this node.
+    pub node: String,
+    /// The cluster that it has left.
+    pub cluster: String,
+    /// The path of the backup of /etc/pve.
+    pub copy: String,
+    /// The fingerprint of its new certificate.
+    pub fingerprint: String,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Reset;
+
     const KIND: &'static str = separation::RESET;
     const RESUMES_AFTER_CRASH: bool = true;
 
@@ -86,7 +100,7 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.node.clone()])
     }
 
-    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Value> {
+    fn run(self, run: &mut Run<'_>) -> anyhow::Result<Reset> {
         // Record the request, because the configuration from which it was derived may no longer exist after a crash.
         run.mark(REQUEST_MARK, &serde_json::to_string(&self)?)?;
         run_phases(run, &self)
@@ -94,7 +108,7 @@ impl Operation for Request {
 
     /// Resumes a reset whose process was killed, provided that the separation has begun. Before that point nothing is
     /// lost, and the decision to reset the node must be made again.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Reset>> {
         if run.mark_value(SEPARATING_MARK).is_none() {
             safety_copy::remove_partial(run.node, BACKUP_DIR)?;
             return Ok(None);
@@ -119,7 +133,7 @@ pub fn failed_request(node: &Node, target: &str) -> anyhow::Result<Option<Reques
     Ok(last_journal.marks.get(REQUEST_MARK).and_then(|text| serde_json::from_str(text).ok()))
 }
 
-fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Reset> {
     run.step("keep root's keys on this node", |run| {
         let message = sshd::keep_own_keys(run.node)?;
         // The other nodes' keys and the join token keys were only authorised because of the cluster.
@@ -214,9 +228,12 @@ fn run_phases(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         );
         Ok(((), "not in a cluster, no leftovers".to_owned()))
     })?;
-    Ok(
-        json!({ "node": request.node, "cluster": request.cluster_name, "copy": backup_path, "fingerprint": fingerprint }),
-    )
+    Ok(Reset {
+        node: request.node.clone(),
+        cluster: request.cluster_name.clone(),
+        copy: backup_path,
+        fingerprint: fingerprint.into(),
+    })
 }
 
 /// Removes the data of the cluster and its other nodes from /etc/pve. Must run while pmxcfs is in local mode.

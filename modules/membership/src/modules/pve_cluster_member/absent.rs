@@ -89,17 +89,16 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult
         for step in steps {
             match step {
                 Step::Withdraw(request) => drop(session.perform(request)?),
-                Step::Remove(request) => {
-                    let result = session.perform(request)?;
-                    backup_paths.extend(result["copy"].as_str().map(str::to_owned));
-                }
+                Step::Remove(request) => backup_paths.extend(session.perform(request)?.copy),
             }
         }
     }
     // Include the result of an operation that an earlier run started and this run waited for.
-    if let Some(result) = session.attached.as_ref().map(|report| &report.result) {
-        removed.extend(result["removed"].as_str().map(str::to_owned));
-        backup_paths.extend(result["copy"].as_str().map(str::to_owned));
+    if let Some(report) = &session.attached
+        && let Some(removal) = report.result_of::<removal::Request>()?
+    {
+        removed.push(removal.removed);
+        backup_paths.extend(removal.copy);
     }
     session.warnings.extend(warnings);
     let changed = has_work || session.attached.is_some();

@@ -90,8 +90,15 @@ pub fn run(node: &Node, mut args: Args, check_mode: bool) -> ModuleResult<Output
         return Ok(Outcome { diff: diffs, ..session.outcome(true, msg) }.returning(output));
     }
     let result = session.perform(request)?;
+    let output = Output {
+        node: result.node,
+        cluster: Some(result.cluster),
+        members: None,
+        copy: Some(result.copy),
+        fingerprint: Some(result.fingerprint),
+    };
     let msg = format!("node {name:?} left cluster {cluster:?} and can join again");
-    Ok(Outcome { diff: diffs, ..session.outcome(true, msg) }.returning(serde_json::from_value(result)?))
+    Ok(Outcome { diff: diffs, ..session.outcome(true, msg) }.returning(output))
 }
 
 #[cfg(test)]

@@ -61,8 +61,8 @@ pub enum Scope {
     Cluster,
 }
 
-/// The module's result. The operation stores the same fields.
-#[derive(Default, Deserialize, Returns)]
+/// The module's result.
+#[derive(Default, Returns)]
 #[result(shared = SessionOutput)]
 pub struct Output {
     /// Name of this node.

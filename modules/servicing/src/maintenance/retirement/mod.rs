@@ -14,7 +14,6 @@ use host::{Deadline, Node, Progress};
 use operation::{Operation, Run};
 use result_docs::Documented;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tools::guests::{self, Kind};
 use tools::ha_manager;
 
@@ -78,20 +77,29 @@ pub fn target(own_name: &str) -> String {
     format!("all guests off {own_name}")
 }
 
+/// The result of moving the guests.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Retired {
+    /// One line for each guest, which says where it is now.
+    pub moved: Vec<String>,
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = Retired;
+
     resumable!(kind: "retire", target: target, run: move_guests);
 
     /// Resumes an interrupted operation.
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Retired>> {
         let Some(text) = run.mark_value(Self::KIND) else { return Ok(None) };
         let request = serde_json::from_str(text).context("cannot parse the journal mark \"retire\"")?;
         move_guests(run, &request).map(Some)
     }
 }
 
-fn move_guests(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn move_guests(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Retired> {
     let node = run.node;
     let status =
         if has_ha(node)? { ha_manager::status(node, TOOL_TIMEOUT)? } else { ha_manager::Status::default() };
@@ -111,7 +119,7 @@ fn move_guests(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         Some(format!("{} is on {owner}", planned.guest().display_name()))
     };
     let moved: Vec<String> = request.moves.iter().filter_map(describe).collect();
-    Ok(json!({ "moved": moved }))
+    Ok(Retired { moved })
 }
 
 /// Migrates a guest to its planned node. It runs afterwards only if it runs now.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
 use host::deadline::Expired;
 use host::{Deadline, Node, Progress};
-use module_support::session::{Session, strings};
+use module_support::session::Session;
 use operation::Operation;
 use operation::journal::unix_seconds;
 use tools::names;
@@ -244,7 +244,7 @@ fn follow(
     action: &Action,
     id: &str,
 ) -> ModuleResult<Output> {
-    let result = match session.follow(id, interim_interval(args))? {
+    let result = match session.follow::<Request>(id, interim_interval(args))? {
         Progress::Done(result) => result,
         Progress::Pending(step) => {
             let activities =
@@ -262,9 +262,9 @@ fn follow(
         Action::MigrateBack { to } => format!("the guests were migrated back to {to}"),
     };
     Ok(session.outcome(true, msg).returning(Output {
-        report: Some(strings(&result["report"])),
-        moved: result["moved"].as_array().cloned(),
-        stopped: result["stopped"].as_array().cloned(),
+        report: Some(result.report.unwrap_or_default()),
+        moved: Some(result.moved),
+        stopped: Some(result.stopped),
         ..Output::default()
     }))
 }

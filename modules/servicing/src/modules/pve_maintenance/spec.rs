@@ -8,8 +8,8 @@ use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::session::SessionOutput;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, NODE, REQUIRES_ROOT};
+use operation::maintenance_record::{MovedGuest, StoppedGuest};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 /// The IDs of the checks that can be ignored.
 pub(crate) const IGNORABLE: [&str; 12] = [
@@ -113,14 +113,13 @@ pub struct Output {
     /// V(ceph-forecast), V(ha-disarmed), V(guest-stays), V(memory-forecast), V(tasks-running), V(pending-network).
     #[result(returned = "on refusal")]
     pub refusals: Option<Vec<String>>,
-    /// Guests that were migrated or remain to be migrated back, each with C(vmid), C(kind) and C(to).
-    #[result(kind = Dict)]
+    /// Guests that were migrated or remain to be migrated back.
     #[result(returned = "when the operation has finished")]
     #[result(sample = r#"[{"vmid": 100, "kind": "qemu", "to": "node1"}]"#)]
-    pub moved: Option<Vec<Value>>,
-    /// Guests that were shut down, each with C(vmid) and C(kind).
-    #[result(kind = Dict, returned = "when the operation has finished")]
-    pub stopped: Option<Vec<Value>>,
+    pub moved: Option<Vec<MovedGuest>>,
+    /// Guests that were shut down.
+    #[result(returned = "when the operation has finished")]
+    pub stopped: Option<Vec<StoppedGuest>>,
     /// The value of O(resume) for the next call.
     #[result(internal, kind = Dict, returned = "in an interim result")]
     pub resume: Option<Resume>,

@@ -13,7 +13,7 @@ use formats::replication::Job;
 use ha::replacement::{self, Departure, Replacements};
 use host::{Deadline, Node, Progress};
 use module_support::audit::Entry;
-use module_support::session::{Session, strings};
+use module_support::session::Session;
 use observe::membership_state::MembershipState;
 use operation::Operation;
 use tools::names;
@@ -232,9 +232,9 @@ fn migrate(session: Session<'_, Output>, args: &Args, cluster: &Cluster) -> Modu
 }
 
 fn follow(mut session: Session<'_, Output>, args: &Args, id: &str) -> ModuleResult<Output> {
-    match session.follow(id, args.interim.map_or(Duration::MAX, Duration::from_secs))? {
+    match session.follow::<Request>(id, args.interim.map_or(Duration::MAX, Duration::from_secs))? {
         Progress::Done(result) => {
-            let report = strings(&result["moved"]);
+            let report = result.moved;
             let msg = format!("{} left {}", count(report.len(), "guest"), names::own_name(session.node)?);
             Ok(session.outcome(true, msg).returning(Output { report: Some(report), ..Output::default() }))
         }

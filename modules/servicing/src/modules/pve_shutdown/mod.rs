@@ -5,7 +5,7 @@ pub mod spec;
 use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::ensure;
 use host::Node;
-use module_support::session::{Session, strings};
+use module_support::session::Session;
 use module_support::steps::{Steps, WorkResult};
 use operation::Operation;
 use tools::names;
@@ -81,7 +81,10 @@ fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> ModuleResult<
     let is_forced = args.force || shutdown::has_begun(node);
     // Only a shutdown that was still running counts. An interrupted operation that has just been finished powers nothing
     // off, whatever its kind.
-    let running_shutdown = session.attached.clone().filter(|report| report.attached);
+    let running_shutdown = match &session.attached {
+        Some(report) if report.attached => report.result_of::<Request>()?,
+        _ => None,
+    };
     if !is_forced && running_shutdown.is_none() {
         let problems = session.inspect("check the cluster", shutdown::find_problems)?;
         if !problems.is_empty() {
@@ -94,11 +97,11 @@ fn shut_down_cluster(node: &Node, args: Args, check_mode: bool) -> ModuleResult<
             .outcome(true, format!("the guests would be shut down and {members} would be powered off")));
     }
     let result = match running_shutdown {
-        Some(report) => report.result,
+        Some(result) => result,
         None => session.perform(Request { cluster_name: cluster.clone(), is_forced })?,
     };
     let msg = format!(
         "the nodes of {cluster:?} are powering off. They will start the same guests at their next boot"
     );
-    Ok(session.outcome(true, msg).returning(Output { members: strings(&result["members"]) }))
+    Ok(session.outcome(true, msg).returning(Output { members: result.members }))
 }

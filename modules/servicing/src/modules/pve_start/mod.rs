@@ -84,9 +84,8 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         storage_timeout: deadline.remaining(node),
         is_last_attempt: false,
     };
-    let mut result = session.perform(request)?;
-    let started: Vec<u32> = serde_json::from_value(result["started"].take()).unwrap_or_default();
-    let waiting = result["waiting"].as_str().map(|text| format!("; {text}")).unwrap_or_default();
+    let start::Started { started, waiting } = session.perform(request)?;
+    let waiting = waiting.map(|text| format!("; {text}")).unwrap_or_default();
     let msg = if started.is_empty() {
         format!("{own_name} has no guests left to start{waiting}")
     } else {

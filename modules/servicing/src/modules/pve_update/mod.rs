@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ansible_module::{Module, ModuleResult, Outcome};
 use host::Node;
-use module_support::session::{Session, strings};
+use module_support::session::Session;
 use observe::controller::Controller;
 use operation::Operation;
 use tools::{ceph, efi, zpool};
@@ -134,7 +134,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         return Ok(complete(session.outcome(is_changed, msg), updates));
     }
     let request = Request { cluster_name: args.cluster_name, own: own_name.clone() };
-    updates.reboot.pending = strings(&session.perform(request)?["reboot"]);
+    updates.reboot.pending = session.perform(request)?.reboot;
     Ok(complete(session.outcome(true, format!("{own_name} was updated")), updates))
 }
 

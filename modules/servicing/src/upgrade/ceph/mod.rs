@@ -181,9 +181,11 @@ impl Request {
 operation::register!(Request);
 
 impl Operation for Request {
+    type Output = ();
+
     resumable!(kind: "ceph_upgrade", target: target, run: run_part);
 
-    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<Value>> {
+    fn finish(run: &mut Run<'_>) -> anyhow::Result<Option<()>> {
         let parse =
             |text| serde_json::from_str(text).context("cannot parse the journal mark \"ceph_upgrade\"");
         let request: Option<Self> = run.mark_value(Self::KIND).map(parse).transpose()?;
@@ -191,7 +193,7 @@ impl Operation for Request {
     }
 }
 
-fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
+fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<()> {
     // `ceph` may not run while packages are half-installed. In that case this step was already done before their
     // installation began.
     if matches!(request.part, Part::Packages | Part::Mon)
@@ -204,7 +206,7 @@ fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         }
     }
     if request.part == Part::Packages {
-        return install(run, request.to).map(|()| Value::Null);
+        return install(run, request.to);
     }
     run.step("check the order", |run| ensure_upgrade_order(run, request).map(|()| ((), String::new())))?;
     match request.part {
@@ -241,7 +243,7 @@ fn run_part(run: &mut Run<'_>, request: &Request) -> anyhow::Result<Value> {
         }
         _ => restart(run, request, &request.outdated_daemons(run.node)?)?,
     }
-    Ok(Value::Null)
+    Ok(())
 }
 
 /// Disables the manager modules that the new release lacks, and resets systemd's start rate limit for this node's
