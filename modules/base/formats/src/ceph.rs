@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::Disk;
@@ -11,27 +12,28 @@ use serde_json::Value;
 use crate::facts::Address;
 
 /// The Ceph facts of one node. Like all facts, they are deserialised leniently.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Documented)]
 #[serde(default)]
 pub struct CephFacts {
     /// The node name.
     pub node: String,
-    /// The version of the Ceph daemons, or `None` if they are not installed.
+    /// The version of the Ceph daemons, or C(null) if they are not installed.
     pub version: Option<String>,
     /// The required packages that are not installed.
     #[serde(rename = "missing")]
     pub missing_packages: Vec<String>,
-    /// The `[global]` section of the cluster's ceph.conf, or `None` before `pveceph init` has run.
+    /// The C([global]) section of the cluster's ceph.conf, or C(null) before C(pveceph init) has run.
     pub conf: Option<GlobalConf>,
-    /// The daemons on this node, such as `osd.2`.
+    /// The daemons on this node, such as C(osd.2).
     pub daemons: Vec<String>,
     /// The node's IP addresses.
     pub addresses: Vec<Address>,
-    /// The networks from which the Proxmox VE firewall accepts Ceph traffic, or `None` if the firewall does not filter
+    /// The networks from which the Proxmox VE firewall accepts Ceph traffic, or C(null) if the firewall does not filter
     /// traffic on this node.
     #[serde(rename = "let_in")]
+    #[result(internal)]
     pub firewall_networks: Option<Vec<String>>,
-    /// The clock offset in seconds, or `None` if the node has no time source.
+    /// The clock offset in seconds, or C(null) if the node has no time source.
     pub clock_offset: Option<f64>,
     /// The node's memory in MiB.
     pub memory: u64,
@@ -39,28 +41,34 @@ pub struct CephFacts {
     pub disks: Vec<Disk>,
     /// The node's OSDs on disks that Proxmox VE does not list, such as multipath and iSCSI disks.
     #[serde(rename = "unlisted")]
+    #[result(internal)]
     pub unlisted_osds: Vec<u32>,
-    /// The status that Ceph reports, or `None` if it has no monitor or does not respond.
+    /// The status that Ceph reports, or C(null) if it has no monitor or does not respond.
     pub status: Option<Status>,
     /// The pools, excluding Ceph's internal pools.
     pub pools: Vec<String>,
     /// For each pool, the number of replicas that must be on different nodes.
     #[serde(rename = "copies")]
+    #[result(internal)]
     pub replicas: BTreeMap<String, usize>,
-    /// Like `replicas`, but for Ceph's internal pools. The value is 0 if the replicas may share a node.
+    /// Like C(replicas), but for Ceph's internal pools. The value is 0 if the replicas may share a node.
     #[serde(rename = "own_copies")]
+    #[result(internal)]
     pub internal_replicas: BTreeMap<String, usize>,
-    /// The default number of replicas for a new pool, or `None` if ceph.conf does not set it.
+    /// The default number of replicas for a new pool, or C(null) if ceph.conf does not set it.
     #[serde(rename = "default_copies")]
+    #[result(internal)]
     pub default_replicas: Option<usize>,
     /// Whether /etc/ceph/ceph.conf is a file of its own. Proxmox VE needs it to be a link to /etc/pve/ceph.conf.
+    #[result(internal)]
     pub has_foreign_conf: bool,
     /// The clients that have a new key in addition to their old one.
+    #[result(internal)]
     pub staged_keys: Vec<String>,
 }
 
 /// The `[global]` section of ceph.conf.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 #[serde(default)]
 pub struct GlobalConf {
     /// The ID of the Ceph cluster.
@@ -74,7 +82,7 @@ pub struct GlobalConf {
 }
 
 /// The cluster status as reported by Ceph.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 #[serde(default)]
 pub struct Status {
     /// The major release that all monitors run, such as 19.
@@ -91,23 +99,30 @@ pub struct Status {
     pub osds: BTreeMap<String, Vec<u32>>,
     /// The OSDs that are up and marked "in", so that they receive data.
     #[serde(rename = "working")]
+    #[result(internal)]
     pub up_in: Vec<u32>,
     /// The OSDs that are up but marked "out". They receive no new data but may still hold some.
     #[serde(rename = "idle")]
+    #[result(internal)]
     pub up_out: Vec<u32>,
     /// The destroyed OSDs whose IDs are reserved for a replacement disk.
     #[serde(rename = "kept")]
+    #[result(internal)]
     pub destroyed: Vec<u32>,
-    /// The OSDs in `destroyed`, grouped by host. Ceph omits them from its own list of daemons.
+    /// The OSDs in C(destroyed), grouped by host. Ceph omits them from its own list of daemons.
     #[serde(rename = "kept_by_host")]
+    #[result(internal)]
     pub destroyed_by_host: BTreeMap<String, Vec<u32>>,
     /// The OSDs that are due for removal and whose replacements already exist.
     #[serde(rename = "succeeded")]
+    #[result(internal)]
     pub replaced: Vec<u32>,
     /// The nodes and OSDs that an earlier run removed permanently.
     #[serde(rename = "gone")]
+    #[result(internal)]
     pub removed: Vec<String>,
     /// The number of encrypted OSDs.
+    #[result(internal)]
     pub encrypted: usize,
 }
 

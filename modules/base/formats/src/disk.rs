@@ -1,12 +1,13 @@
 //! The facts about a disk that could become part of Ceph or of a ZFS pool.
 
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 /// A disk in a node.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 #[serde(default)]
 pub struct Disk {
-    /// The most stable path available. In order of preference: `/dev/disk/by-id`, `/dev/disk/by-path`, the kernel name.
+    /// The most stable path available. In order of preference: C(/dev/disk/by-id), C(/dev/disk/by-path), the kernel name.
     pub path: String,
     /// The kernel name, which may refer to a different disk after a reboot.
     pub device: String,
@@ -14,7 +15,7 @@ pub struct Disk {
     pub names: Vec<String>,
     /// The size in bytes.
     pub size: u64,
-    /// `ssd`, `hdd`, `nvme` or `unknown`.
+    /// C(ssd), C(hdd), C(nvme) or C(unknown).
     pub kind: String,
     /// The manufacturer's model name.
     pub model: String,
@@ -24,11 +25,13 @@ pub struct Disk {
     pub databases: u32,
     /// The number of OSD write-ahead logs on the disk.
     pub logs: u32,
-    /// The reason why the disk cannot be used, or `None` if it is empty.
+    /// The reason why the disk cannot be used, or C(null) if it is empty.
     #[serde(rename = "fault")]
     pub problem: Option<String>,
-    /// The kind of that reason. Decisions depend on this field, never on the wording of `problem`.
+    /// The kind of that reason: V(in_use), V(unreadable), V(unused_lvm), V(unused_data) or V(unknown_data). Base decisions on
+    /// this field, never on the wording of C(fault).
     #[serde(rename = "fault_kind")]
+    #[result(kind = Str)]
     pub problem_kind: Option<DiskProblem>,
 }
 

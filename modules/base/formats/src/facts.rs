@@ -34,7 +34,7 @@ pub struct NodeFacts {
     #[result(kind = Str, sample = "member")]
     pub state: ClusterState,
     /// The addresses of all interfaces except loopback.
-    #[result(kind = Dict, sample = r#"[{"interface": "vmbr0", "address": "10.10.1.21", "prefix": 24}]"#)]
+    #[result(sample = r#"[{"interface": "vmbr0", "address": "10.10.1.21", "prefix": 24}]"#)]
     pub addresses: Vec<Address>,
     /// The routable addresses on the loopback interface.
     pub loopback_addresses: Vec<String>,
@@ -51,21 +51,18 @@ pub struct NodeFacts {
     /// Why RV(info.cluster) could not be read, or C(null) if it could. The reason also appears in RV(info.problems).
     pub cluster_problem: Option<String>,
     /// The vote counts, or C(null) if corosync does not respond.
-    #[result(kind = Dict)]
     #[result(
         sample = r#"{"quorate": true, "expected_votes": 3, "total_votes": 3, "quorum": 2, "members": [1, 2, 3]}"#
     )]
     pub quorum: Option<Quorum>,
     /// The corosync links as this node sees them. C(latency) is the round-trip time in microseconds. It is C(null)
     /// without O(link_latency) and for a link that is down.
-    #[result(kind = Dict)]
     #[result(sample = r#"[{"number": 0, "address": "10.10.1.21",
                      "peers": [{"nodeid": 2, "connected": true, "status": "connected", "latency": 412}]}]"#)]
     pub links: Vec<Link>,
     /// The state of the cluster file system: whether it is mounted, whether it has quorum, the nodes on which it is
     /// online, the address that it announces for this node, and any files that block its mount point while it is
     /// unmounted.
-    #[result(kind = Dict)]
     #[result(
         sample = r#"{"mounted": true, "quorate": true, "online": ["pve1", "pve2"], "address": "10.10.1.21", "in_the_way": []}"#
     )]
@@ -82,14 +79,12 @@ pub struct NodeFacts {
     /// C(pveproxy-ssl.pem) (which the API serves if it exists), C(pve-ssl.pem) and C(pve-root-ca.pem).
     // They are only reported, and never compared between nodes.
     #[serde(skip_deserializing)]
-    #[result(kind = Dict)]
     #[result(
         sample = r#"[{"file": "pve-ssl.pem", "fingerprint": "9A:0B:…", "ends": "2028-11-22T15:00:00Z"}]"#
     )]
     pub certificates: Vec<Certificate>,
     /// The public SSH host keys and their fingerprints.
     #[serde(deserialize_with = "host_key::deserialize_valid")]
-    #[result(kind = Dict)]
     #[result(sample = r#"[{"algorithm": "ssh-ed25519", "key": "AAAAC3…", "fingerprint": "SHA256:lWpe…"}]"#)]
     pub host_keys: Vec<HostKey>,
     /// The keys in C(/etc/pve/priv/authorized_keys) that are restricted to a forced command, as a mapping from
@@ -104,7 +99,7 @@ pub struct NodeFacts {
     #[result(sample = "root@pam is disabled")]
     pub root_pam_problem: Option<String>,
     /// The guests on this node.
-    #[result(kind = Dict, sample = r#"[{"vmid": 100, "kind": "qemu"}]"#)]
+    #[result(sample = r#"[{"vmid": 100, "kind": "qemu"}]"#)]
     pub guests: Vec<Guest>,
     /// The memory that is still available for guests, in MiB.
     #[result(sample = 24576)]
@@ -137,9 +132,8 @@ pub struct NodeFacts {
     /// The ID ranges that root may assign to containers, according to C(/etc/subuid) and C(/etc/subgid).
     #[result(sample = ["u:100000:65536", "g:100000:65536"])]
     pub id_ranges: Option<Vec<String>>,
-    /// The HA state. C(active) indicates whether losing quorum would fence this node, which is the case while its local
-    /// resource manager holds the watchdog. C(resources) lists the HA resources that are configured in the cluster.
-    #[result(kind = Dict, sample = r#"{"active": false, "resources": []}"#)]
+    /// The HA state.
+    #[result(sample = r#"{"active": false, "resources": []}"#)]
     pub ha: Ha,
     /// The size of C(/etc/corosync/authkey), which is the same on all members, or C(null) if the file is missing.
     #[result(sample = 256)]
@@ -152,13 +146,11 @@ pub struct NodeFacts {
     /// V(foreign-nodes), V(former-name) (a directory under a former name that holds guests of this node), V(not-listed)
     /// or V(unfinished-operation).
     #[serde(rename = "remnants")]
-    #[result(kind = Dict)]
     #[result(sample = r#"[{"id": "authkey", "path": "/etc/corosync/authkey",
                          "detail": "the key of a cluster this node is not in"}]"#)]
     pub leftovers: Vec<Leftover>,
     /// An unfinished operation of this collection, which is either still running or was killed. C(null) if there is
     /// none.
-    #[result(kind = Dict)]
     #[result(
         sample = r#"{"id": "1795359600-123-join-7", "kind": "join", "target": "pve2 into \"sddc-cluster\""}"#
     )]
@@ -207,7 +199,7 @@ pub struct PveVersion {
 }
 
 /// An IP address configured on a node.
-#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct Address {
     /// The interface name.
     pub interface: String,
@@ -282,7 +274,7 @@ pub struct ClusterNode {
 }
 
 /// The quorum status reported by corosync.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct Quorum {
     /// Whether this node's partition has quorum.
     pub quorate: bool,
@@ -297,7 +289,7 @@ pub struct Quorum {
 }
 
 /// A corosync link as seen from this node.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct Link {
     /// The link number, from 0 to 7.
     pub number: u8,
@@ -308,7 +300,7 @@ pub struct Link {
 }
 
 /// The state of a link to one other node.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct LinkPeer {
     /// The peer's node ID.
     pub nodeid: u32,
@@ -316,22 +308,22 @@ pub struct LinkPeer {
     pub connected: bool,
     /// The link status as reported by corosync.
     pub status: String,
-    /// The round-trip time in microseconds, which knet measures continuously. `None` if it was not requested or the
+    /// The round-trip time in microseconds, which knet measures continuously. C(null) if it was not requested or the
     /// link is down.
     #[serde(skip_deserializing)]
     pub latency: Option<u32>,
 }
 
 /// The state of the cluster file system.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct Pmxcfs {
     /// Whether /etc/pve is mounted and responds.
     pub mounted: bool,
-    /// The quorum state according to `.members`, or `None` if the node is not in a cluster.
+    /// The quorum state according to C(.members), or C(null) if the node is not in a cluster.
     pub quorate: Option<bool>,
-    /// The nodes that are online according to `.members`.
+    /// The nodes that are online according to C(.members).
     pub online: Vec<String>,
-    /// The address that pmxcfs announces for this node, or `None` if the node is not in a cluster.
+    /// The address that pmxcfs announces for this node, or C(null) if the node is not in a cluster.
     #[serde(default)]
     pub address: Option<String>,
     /// The entries in /etc/pve while it is not mounted. They prevent pmxcfs from starting.
@@ -341,32 +333,32 @@ pub struct Pmxcfs {
 }
 
 /// A summary of a certificate on the node.
-#[derive(Clone, Debug, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Serialize, PartialEq, Eq, Documented)]
 pub struct Certificate {
-    /// The file name: `pveproxy-ssl.pem` (served by the API if it exists), `pve-ssl.pem` or `pve-root-ca.pem`.
+    /// The file name: C(pveproxy-ssl.pem) (served by the API if it exists), C(pve-ssl.pem) or C(pve-root-ca.pem).
     pub file: String,
     /// The SHA-256 fingerprint.
     pub fingerprint: String,
-    /// The expiry date, such as `2028-11-22T15:00:00Z`, or `None` if it cannot be read.
+    /// The expiry date, such as C(2028-11-22T15:00:00Z), or C(null) if it cannot be read.
     #[serde(rename = "ends")]
     pub expires: Option<String>,
 }
 
 /// A virtual machine or container.
-#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct Guest {
     /// The guest ID.
     pub vmid: u32,
-    /// `qemu` or `lxc`.
+    /// C(qemu) or C(lxc).
     pub kind: String,
 }
 
 /// The HA state of a node.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct Ha {
     /// Whether the node would be fenced if it lost quorum, because its local resource manager (LRM) holds the watchdog.
     pub active: bool,
-    /// The configured HA resources, such as `vm:100`.
+    /// The configured HA resources, such as C(vm:100).
     pub resources: Vec<String>,
 }
 
@@ -418,10 +410,10 @@ pub fn leftover_remedy(leftovers: &[Leftover]) -> &'static str {
 }
 
 /// A leftover from an earlier cluster.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct Leftover {
-    /// A stable ID: `corosync-conf`, `authkey`, `pmxcfs-corosync-conf`, `foreign-nodes`, `former-name`, `not-listed` or
-    /// `unfinished-operation`.
+    /// A stable ID: C(corosync-conf), C(authkey), C(pmxcfs-corosync-conf), C(foreign-nodes), C(former-name), C(not-listed) or
+    /// C(unfinished-operation).
     pub id: String,
     /// The path at which the leftover was found.
     pub path: String,
@@ -430,12 +422,12 @@ pub struct Leftover {
 }
 
 /// An operation that has not finished according to its journal.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 #[serde(default)]
 pub struct UnfinishedOperation {
     /// The operation ID.
     pub id: String,
-    /// `create`, `join`, `admit`, `withdraw`, `remove` or `reset`.
+    /// The kind of operation, such as C(join) or C(update).
     pub kind: String,
     /// What the operation acts on.
     pub target: String,

@@ -1,18 +1,19 @@
 //! Public SSH host keys. Every key is parsed before it is stored, so that it cannot inject an extra line into a file.
 
+use result_docs::Documented;
 use serde::{Deserialize, Deserializer, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::base64;
 
 /// A public SSH host key.
-#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct HostKey {
-    /// The key type, such as `ssh-ed25519`.
+    /// The key type, such as C(ssh-ed25519).
     pub algorithm: String,
     /// The key in Base64.
     pub key: String,
-    /// The fingerprint in the form `SHA256:…`, as printed by ssh-keygen.
+    /// The fingerprint in the form C(SHA256:…), as printed by ssh-keygen.
     pub fingerprint: String,
 }
 

@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize;
+use result_docs::Documented;
+use serde::{Deserialize, Serialize};
 
 use crate::section_file::{Dialect, Section, SectionFile};
 
@@ -13,9 +14,9 @@ pub const JOBS: &str = "/etc/pve/replication.cfg";
 pub const STATES: &str = "/var/lib/pve-manager/pve-replication-state.json";
 
 /// A replication job.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Documented)]
 pub struct Job {
-    /// The job ID, such as `100-0`.
+    /// The job ID, such as C(100-0).
     pub id: String,
     /// The ID of the guest whose disks are replicated.
     pub vmid: u32,
@@ -26,6 +27,7 @@ pub struct Job {
     /// The schedule, as a calendar event.
     pub schedule: String,
     /// Whether the job is neither disabled nor marked for removal.
+    #[serde(skip)]
     pub is_enabled: bool,
 }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host::paths::MAINTENANCE;
 use host::{FileMode, Node};
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 use tools::guests::Kind;
 use tools::lrm::ManagerStatus;
@@ -49,24 +50,26 @@ pub struct Record {
 }
 
 /// A guest that was migrated to another node.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 #[serde(default)]
 pub struct MovedGuest {
     /// Guest ID.
     pub vmid: u32,
-    /// Guest type: VM or container.
+    /// Guest type: C(qemu) or C(lxc).
+    #[result(kind = Str)]
     pub kind: Kind,
     /// Name of the target node.
     pub to: String,
 }
 
 /// A guest that was shut down.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 #[serde(default)]
 pub struct StoppedGuest {
     /// Guest ID.
     pub vmid: u32,
-    /// Guest type: VM or container.
+    /// Guest type: C(qemu) or C(lxc).
+    #[result(kind = Str)]
     pub kind: Kind,
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use formats::apt_sources::{self, Source};
 use host::{Cmd, Node, Output};
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 use super::apt_get;
@@ -72,14 +73,14 @@ const KEEP_CONFIG_FILES: [&str; 4] =
     ["--option", "Dpkg::Options::=--force-confdef", "--option", "Dpkg::Options::=--force-confold"];
 
 /// A package that apt would update, install or remove.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 #[serde(default)]
 pub struct Change {
     /// The package name.
     pub name: String,
-    /// The installed version; `None` if the package is not installed.
+    /// The installed version; C(null) if the package is not installed.
     pub from: Option<String>,
-    /// The version after the change; `None` if the package is removed.
+    /// The version after the change; C(null) if the package is removed.
     pub to: Option<String>,
 }
 

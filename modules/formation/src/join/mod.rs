@@ -32,6 +32,7 @@ use operation::RemoteRollback;
 use operation::audit::Entry;
 use operation::snapshot::{self, Snapshot};
 use operation::{Journal, Operation, Run};
+use result_docs::Documented;
 use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use tools::sshd;
@@ -340,7 +341,7 @@ pub fn peer_address(node: &Node, peer: &str) -> anyhow::Result<IpAddr> {
 
 /// Evidence from this node that its corosync is down after a failed join, so that a member may remove it from the node
 /// list.
-#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct StoppedEvidence {
     /// Name of the node whose join failed.
     pub node: String,

@@ -5,19 +5,23 @@ use std::net::IpAddr;
 use anyhow::{bail, ensure};
 use formats::interfaces::{FILE, Interfaces, family};
 use ipnet::IpNet;
+use result_docs::Documented;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{Address, Move};
 
 /// The option `interfaces` of `pve_network` for each stage of a move. An empty list changes nothing.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Documented)]
 pub struct Stages {
     /// The new address is added to the old one.
+    #[result(kind = Dict)]
     pub both: Vec<Value>,
     /// The old address is removed, and the gateway is changed.
+    #[result(kind = Dict)]
     pub new_only: Vec<Value>,
     /// The move is cancelled.
+    #[result(kind = Dict)]
     pub old_only: Vec<Value>,
 }
 

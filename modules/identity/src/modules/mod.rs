@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ansible_module::{AnyModule, Diff, Outcome, Returns};
+use result_docs::Documented;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -28,17 +29,18 @@ pub struct Verdict {
 pub struct Pending {
     /// Whether an earlier run began the change.
     pub is_resuming: bool,
-    /// The texts to replace in the configuration of Prometheus, each with C(old) and C(new).
-    #[result(kind = Dict)]
+    /// The texts to replace in the configuration of Prometheus.
     pub targets: Vec<Target>,
     /// The text that is displayed on the screen.
     pub shown: String,
 }
 
 /// A text to replace in the configuration of Prometheus.
-#[derive(Serialize)]
+#[derive(Serialize, Documented)]
 pub struct Target {
+    /// The present text.
     old: String,
+    /// The text that replaces it.
     new: String,
 }
 

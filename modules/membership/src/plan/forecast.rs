@@ -3,10 +3,11 @@
 
 use formats::votequorum;
 use observe::membership_state::MembershipState;
+use result_docs::Documented;
 use serde::Serialize;
 
 /// A snapshot of a cluster's votes.
-#[derive(Clone, Copy, Debug, Default, Serialize, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, Serialize, PartialEq, Eq, Documented)]
 pub struct Votes {
     /// The votes of the nodes that are online.
     pub online_votes: u32,
@@ -35,11 +36,12 @@ impl Votes {
 }
 
 /// The predicted votes for one step of the plan: the creation of the cluster, or a batch of joins.
-#[derive(Clone, Debug, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Serialize, PartialEq, Eq, Documented)]
 pub struct Forecast {
     /// The nodes that create or join the cluster in this step.
     pub nodes: Vec<String>,
-    /// Either `create` or `join`.
+    /// Either C(create) or C(join).
+    #[result(kind = Str)]
     pub action: &'static str,
     /// The votes before the step.
     pub before: Votes,

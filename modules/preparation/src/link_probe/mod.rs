@@ -30,7 +30,7 @@ pub const FIRST_PORT: u16 = 5405;
 const LAST_PORT: u16 = 5412;
 
 /// The address and port on which a responder listens for one link.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Documented)]
 pub struct Endpoint {
     /// Link number.
     pub number: u8,
@@ -38,7 +38,7 @@ pub struct Endpoint {
     pub address: String,
     /// The UDP port that the responder is bound to.
     pub port: u16,
-    /// Whether `port` is the fallback port, because another program (usually corosync itself) is using the corosync
+    /// Whether C(port) is the fallback port, because another program (usually corosync itself) is using the corosync
     /// port.
     #[serde(rename = "is_beside")]
     pub is_fallback_port: bool,
@@ -49,18 +49,15 @@ pub struct Endpoint {
 pub struct Listener {
     /// Name of the node.
     pub node: String,
-    /// The C(number), C(address) and C(port) of each link. C(is_beside) is V(true) if a fallback port is used because
-    /// another program is using the corosync port.
-    #[result(kind = Dict)]
+    /// The address and port on each link.
     pub links: Vec<Endpoint>,
-    /// The C(count) of probes received from each C(node) on each C(link).
+    /// The number of probes received from each node on each link.
     #[serde(rename = "heard")]
-    #[result(kind = Dict)]
     pub probe_counts: Vec<ProbeCount>,
 }
 
 /// The number of probes received from one node on one link.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Documented)]
 pub struct ProbeCount {
     /// Name of the sending node.
     pub node: String,
@@ -77,14 +74,12 @@ pub struct Row {
     pub node: String,
     /// One entry for each other node on each link.
     pub paths: Vec<Path>,
-    /// If corosync is running, one entry per C(link) with the number of C(connected) nodes and the total number of
-    /// other C(nodes). Otherwise C(null).
-    #[result(kind = Dict)]
+    /// The state of each link in corosync, or C(null) if corosync is not running.
     pub corosync: Option<Vec<CorosyncLink>>,
 }
 
 /// The status of one link as reported by corosync.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Documented)]
 pub struct CorosyncLink {
     /// Link number.
     pub link: u8,
@@ -114,9 +109,7 @@ pub struct Path {
     pub answered: u32,
     /// Percentage of probes that got no reply.
     pub loss: f64,
-    /// The round-trip times C(fastest), C(median), C(p99) and C(jitter), in milliseconds. Jitter is the mean difference
-    /// between consecutive round-trip times. C(null) if no reply arrived.
-    #[result(kind = Dict)]
+    /// The round-trip times in milliseconds, or C(null) if no reply arrived.
     pub round_trip: Option<RoundTrip>,
     /// Size in bytes of the largest packet that got through.
     pub path_mtu: Option<u32>,
@@ -133,7 +126,7 @@ pub struct Path {
 }
 
 /// Round-trip time statistics, in milliseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Documented)]
 pub struct RoundTrip {
     /// The minimum.
     pub fastest: f64,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfNode, CorosyncConf, Section, link_number};
@@ -24,7 +25,7 @@ pub struct NewCluster {
 }
 
 /// A node's address on a link, as used in arguments and requests.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, Documented)]
 pub struct LinkAddress {
     /// The link number, from 0 to 7.
     pub number: u8,
@@ -32,6 +33,7 @@ pub struct LinkAddress {
     pub address: String,
     /// The knet link priority, which is set once for the whole cluster. The highest value wins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[result(returned = "if it is set")]
     pub priority: Option<u32>,
 }
 

@@ -40,7 +40,6 @@ pub struct Entry {
     pub subjects: Vec<String>,
     /// The user, the sudo user and the controller's address.
     #[serde(rename = "who")]
-    #[result(kind = Dict)]
     pub caller: Origin,
     /// V(succeeded), V(failed), V(rolled_back) or V(refused).
     pub result: String,
@@ -58,7 +57,7 @@ impl Entry {
 }
 
 /// The identity of the caller who requested an operation, as far as this process can determine it.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Documented)]
 pub struct Origin {
     /// The user that the program runs as.
     pub user: Option<String>,

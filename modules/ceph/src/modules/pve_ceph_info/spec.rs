@@ -19,14 +19,7 @@ pub struct Args {
 #[derive(Returns)]
 #[result(shared = Timing)]
 pub struct Output {
-    /// The Ceph facts of the node: C(version), C(missing) packages, C(conf),
-    /// C(daemons), C(addresses), C(clock_offset), C(memory), C(disks), C(status) and C(pools).
-    ///
-    /// Each disk has C(path) (its persistent name), C(device), C(size), C(kind), C(model), C(osds) and C(fault).
-    /// C(fault) is the reason why the disk cannot be used, or C(null) if the disk is empty.
-    ///
-    /// C(fault_kind) classifies C(fault) as V(in_use), V(unreadable), V(unused_lvm), V(unused_data) or V(unknown_data).
-    #[result(kind = Dict)]
+    /// The Ceph facts of the node.
     pub ceph: CephFacts,
 }
 

@@ -229,7 +229,7 @@ pub struct CorosyncState {
     /// node from the cluster.
     pub stopped: bool,
     /// The observations on which RV(stopped) is based.
-    #[result(kind = Dict, returned = "with RV(stopped), if the state could be read")]
+    #[result(returned = "with RV(stopped), if the state could be read")]
     pub stopped_proof: Option<StoppedEvidence>,
     /// Number of nodes that the cluster had before the join.
     #[result(returned = "when the join fails, and with O(state=recovered) after a failed join")]

@@ -143,7 +143,7 @@ pub struct Output {
     pub public_key: Option<String>,
     /// The links that O(link0) and the following options specify.
     #[serde(default)]
-    #[result(kind = Dict, sample = r#"[{"number": 1, "address": "10.10.2.21"}]"#, version_added = "1.4.0")]
+    #[result(sample = r#"[{"number": 1, "address": "10.10.2.21"}]"#, version_added = "1.4.0")]
     pub links: Vec<LinkAddress>,
     /// The facts with which M(sddc.pve.pve_cluster_create) plans the node's join.
     #[result(internal, kind = Dict)]

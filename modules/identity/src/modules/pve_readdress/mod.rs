@@ -11,7 +11,6 @@ use formation::modules::pve_inventory_info;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
 use module_support::steps::{Steps, WorkResult};
-use serde_json::json;
 use tools::{names, pve_firewall};
 
 use super::{Pending, Target, Verdict, changes, diff, refusal, requested};
@@ -146,7 +145,10 @@ fn inspect_node(
         is_connected_to_old_address: own_move.is_some_and(|change| Some(change.from.ip) == local_address),
         interfaces: inspection.stages,
         has_tunnels: inspection.has_tunnels,
-        link_hosts: nodes.iter().map(|node| json!({"host": node.name, "links": node.links})).collect(),
+        link_hosts: nodes
+            .iter()
+            .map(|node| spec::LinkHost { host: node.name.clone(), links: node.links.clone() })
+            .collect(),
         nodes,
         old_addresses: moves.iter().map(|change| change.from.ip).collect(),
         current_nodes: plan::nodes_after(&members, &plan::current_links(&members)?, &[]),

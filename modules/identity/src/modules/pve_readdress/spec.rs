@@ -7,12 +7,14 @@ use std::net::IpAddr;
 
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formation::modules::pve_inventory_info::spec::HostEntry;
+use formats::corosync_conf::LinkAddress;
 use formats::inventory::DesiredNode;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, REQUIRES_ROOT};
 use module_support::steps::Timing;
-use serde::Deserialize;
+use result_docs::Documented;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::address::interfaces::Stages;
@@ -77,8 +79,7 @@ pub struct Moves {
     pub is_cancellable: bool,
     /// Whether the controller is connected to the address that this node gives up.
     pub is_connected_to_old_address: bool,
-    /// The interfaces of this node for M(sddc.pve.pve_network), with C(both) addresses, C(new_only) and C(old_only).
-    #[result(kind = Dict)]
+    /// The interfaces of this node for M(sddc.pve.pve_network), at each stage of the move.
     pub interfaces: Stages,
     /// Whether this node has VXLAN tunnels.
     pub has_tunnels: bool,
@@ -86,13 +87,21 @@ pub struct Moves {
     #[result(kind = Dict)]
     pub nodes: Vec<DesiredNode>,
     /// The members with their future links, for M(sddc.pve.pve_cluster_links).
-    #[result(kind = Dict)]
-    pub link_hosts: Vec<Value>,
+    pub link_hosts: Vec<LinkHost>,
     /// The addresses that are given up.
     pub old_addresses: Vec<IpAddr>,
     /// The members with their present addresses and links.
     #[result(kind = Dict)]
     pub current_nodes: Vec<DesiredNode>,
+}
+
+/// A member and its links.
+#[derive(Serialize, Documented)]
+pub struct LinkHost {
+    /// The node name.
+    pub host: String,
+    /// The node's links.
+    pub links: Option<Vec<LinkAddress>>,
 }
 
 /// The module's options and documentation.

@@ -118,10 +118,7 @@ pub struct Output {
     /// O(sddc.pve.pve_cluster_member#module:state=prepared) to remove them.
     #[result(sample = ["two_node: 1"])]
     pub outgrown: Vec<String>,
-    /// The votes before and after the creation of the cluster and each batch, and whether the cluster stays quorate
-    /// from the admission until the new nodes are online. C(tolerated_failures) is the number of nodes that can fail,
-    /// regardless of which nodes they are.
-    #[result(kind = Dict)]
+    /// The votes before and after the creation of the cluster and each batch.
     #[result(sample = r#"[{"nodes": ["node2"], "action": "join", "quorate_meanwhile": false,
                  "before": {"online_votes": 1, "expected_votes": 1, "quorum": 1, "tolerated_failures": 0},
                  "after": {"online_votes": 2, "expected_votes": 2, "quorum": 2, "tolerated_failures": 0}}]"#)]

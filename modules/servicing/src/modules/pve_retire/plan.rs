@@ -4,12 +4,11 @@ use ansible_module::{Diff, ModuleResult};
 use formats::encoding::decode;
 use formats::finding::Finding;
 use formats::jobs::Selection;
-use formats::replication::{JOBS, Job};
+use formats::replication::JOBS;
 use ha::eligibility;
 use ha::replacement::Replacements;
 use host::Node;
 use module_support::session::Session;
-use serde_json::json;
 
 use super::spec::{Args, Output};
 use super::{Cluster, REPLICATION, count};
@@ -63,8 +62,7 @@ pub(super) fn preview(
     if before != after {
         outcome = outcome.diff(Diff::text(JOBS, before, after));
     }
-    let describe = |job: &Job| json!({"id": job.id, "vmid": job.vmid, "source": job.source, "target": job.target, "schedule": job.schedule});
-    let jobs = Some(replacements.new_jobs().iter().map(describe).collect());
+    let jobs = Some(replacements.new_jobs().to_vec());
     Ok(outcome.returning(Output { report: Some(report), moves: Some(placement.moves), jobs, resume: None }))
 }
 

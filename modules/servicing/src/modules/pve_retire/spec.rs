@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use ansible_module::{Choices, Options, Returns, SeeAlso, Spec};
 use formats::inventory::DesiredNode;
+use formats::replication::Job;
 use ha::replacement::Waiting;
 use module_support::audit::AuditPolicy;
 use module_support::limits;
 use module_support::session::SessionOutput;
 use module_support::shared_spec::{AUDIT, CLUSTER_NAME, LONG_TIMEOUT_RANGE, NODE, REQUIRES_ROOT};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::maintenance::retirement::Move;
 
@@ -93,10 +93,10 @@ pub struct Output {
     /// The guests that migrate.
     #[result(returned = "for V(plan)")]
     pub moves: Option<Vec<Move>>,
-    /// The replication jobs that are added, each with C(id), C(vmid), C(source), C(target) and C(schedule). Proxmox VE
-    /// reverses a job whose guest moves to its target, and that job is then removed.
-    #[result(kind = Dict, returned = "for V(plan)")]
-    pub jobs: Option<Vec<Value>>,
+    /// The replication jobs that are added. Proxmox VE reverses a job whose guest moves to its target, and that job is then
+    /// removed.
+    #[result(returned = "for V(plan)")]
+    pub jobs: Option<Vec<Job>>,
     /// The value of O(resume) for the next call.
     #[result(kind = Dict, returned = "in an interim result")]
     pub resume: Option<Resume>,

@@ -44,9 +44,8 @@ pub enum State {
 #[derive(Returns)]
 #[result(shared = SessionOutput)]
 pub struct Output {
-    /// Packages that would change, each with C(name), C(from) and C(to). A version is C(null) if the package is not
-    /// installed before or after the update.
-    #[result(kind = Dict, sample = r#"[{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]"#)]
+    /// Packages that would change.
+    #[result(sample = r#"[{"name": "pve-manager", "from": "9.1.9", "to": "9.1.10"}]"#)]
     pub packages: Vec<Change>,
     /// Reasons to reboot the node in its current state.
     #[result(sample = ["kernel 6.17.2-1-pve is installed, 6.14.8-2-pve runs"])]

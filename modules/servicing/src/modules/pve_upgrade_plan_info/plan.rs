@@ -19,8 +19,8 @@ pub struct Plan {
     pub(super) refusals: Vec<String>,
     #[serde(skip)]
     pub(super) warnings: Vec<String>,
-    /// The calls of M(sddc.pve.pve_upgrade_ceph) to make, in order, each with C(node), C(to) and C(part).
-    #[result(kind = Dict, sample = r#"[{"node": "node1", "to": 19, "part": "packages"}]"#)]
+    /// The calls of M(sddc.pve.pve_upgrade_ceph) to make, in order.
+    #[result(sample = r#"[{"node": "node1", "to": 19, "part": "packages"}]"#)]
     pub(super) ceph: Vec<CephStep>,
     /// The nodes to upgrade, in order.
     #[result(sample = ["node2", "node1"])]
@@ -32,10 +32,14 @@ pub struct Plan {
 }
 
 /// One call of `pve_upgrade_ceph`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Documented)]
 pub(super) struct CephStep {
+    /// The node to run it on.
     node: String,
+    /// The major number of the Ceph release.
     to: u32,
+    /// The value of O(sddc.pve.pve_upgrade_ceph#module:part).
+    #[result(kind = Str)]
     part: Part,
 }
 
