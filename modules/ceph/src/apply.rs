@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use formats::apt_sources;
-use formats::ceph::{DesiredOsd, DesiredPool, Status};
+use formats::ceph::{DesiredOsd, DesiredPool};
 use formats::disk::Disk;
 use formats::package_version;
 use formats::storages::LocalCeph;
@@ -13,8 +13,9 @@ use host::{Cmd, Node, Progress, SecretString};
 use operation::Run;
 use tools::{apt, apt_get, ceph, disks, pvesm, services};
 
+use super::daemon_state::{POLL_INTERVAL, START_TIMEOUT, has_daemon, wait_for_status};
 use super::facts::{conf, installed, status};
-use super::missing::{LIST_TIMEOUT, STAGES, Step, has_daemon, pools};
+use super::missing::{LIST_TIMEOUT, STAGES, Step, pools};
 use super::reservation::{self, Reservation};
 use super::step_log::StepLog;
 use super::{
@@ -22,12 +23,6 @@ use super::{
     run_ceph,
 };
 
-/// Timeout for a daemon to start. This usually takes seconds, but a monitor that has to fetch a large store needs
-/// longer.
-const START_TIMEOUT: Duration = Duration::from_secs(180);
-/// Interval between status queries. Each `ceph` call starts Python and competes for CPU time with the daemon that is
-/// starting.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a new storage to become active. Managers report their statistics every two seconds.
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -380,18 +375,4 @@ fn create_pool(run: &mut Run<'_>, request: &Request, pool: &DesiredPool) -> anyh
         }
     }
     Ok(String::new())
-}
-
-pub(super) fn wait_for_status(
-    run: &Run<'_>,
-    description: &str,
-    condition: impl Fn(&Status) -> bool,
-) -> anyhow::Result<()> {
-    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, description, POLL_INTERVAL, || {
-        Ok(match status(run.node) {
-            Ok(status) if condition(&status) => Progress::Done(()),
-            Ok(status) => Progress::Pending(format!("monitors in quorum: {}", status.quorum.join(", "))),
-            Err(error) => Progress::Pending(format!("{error:#}")),
-        })
-    })
 }

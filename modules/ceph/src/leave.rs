@@ -15,10 +15,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tools::{ceph, disks, services};
 
+use super::daemon_state::{has_daemon, wait_for_status};
 use super::osds::{self, Map, Osd};
 use super::plan::Successor;
 use super::step_log::StepLog;
-use super::{Service, apply, ceph_json, config_keys, last_lines, pveceph, reservation, run_ceph};
+use super::{Service, ceph_json, config_keys, last_lines, pveceph, reservation, run_ceph};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for an OSD to be reported as down. A stopped daemon notifies the monitors within seconds.
@@ -391,9 +392,7 @@ fn remove_daemon(run: &Run<'_>, request: &Request, service: Service) -> anyhow::
     let still_exists = ceph::local_daemons(run.node)?.contains(&format!("{}.{id}", service.short_name()));
     ensure!(!still_exists, "the daemon still exists: {}", last_lines(&output));
     let description = format!("Ceph to stop listing the {} of {own_name}", service.display_name());
-    apply::wait_for_status(run, &description, |status| {
-        !super::missing::has_daemon(status, service, own_name)
-    })?;
+    wait_for_status(run, &description, |status| !has_daemon(status, service, own_name))?;
     Ok(String::new())
 }
 

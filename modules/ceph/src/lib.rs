@@ -7,6 +7,7 @@
 
 mod apply;
 mod config_keys;
+mod daemon_state;
 pub mod destroy;
 pub mod facts;
 mod failed_osd;

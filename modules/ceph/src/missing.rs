@@ -12,6 +12,7 @@ use host::Node;
 use serde_json::{Value, json};
 use tools::{ceph, disks};
 
+use super::daemon_state::has_daemon;
 use super::facts::{conf, installed, status};
 use super::{Request, Service, ceph_json, ceph_output, firewall, plan};
 
@@ -140,15 +141,6 @@ fn daemons(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {
         .filter(|service| !is_up(**service))
         .map(|service| Step::Service(*service))
         .collect())
-}
-
-pub(super) fn has_daemon(status: &Status, service: Service, own_name: &str) -> bool {
-    let hosts = match service {
-        Service::Mon => &status.quorum,
-        Service::Mgr => &status.managers,
-        Service::Mds => &status.metadata_servers,
-    };
-    hosts.iter().any(|host| host == own_name)
 }
 
 fn osds(node: &Node, request: &Request) -> anyhow::Result<Vec<Step>> {

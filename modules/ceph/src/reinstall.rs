@@ -13,9 +13,8 @@ use operation::Run;
 use serde_json::Value;
 use tools::{ceph, services};
 
-use super::apply::wait_for_status;
+use super::daemon_state::{has_daemon, wait_for_status};
 use super::facts::{installed, status};
-use super::missing::has_daemon;
 use super::{CONF, LOCAL_CONF, Service, ceph_json, keys, run_ceph};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(180);

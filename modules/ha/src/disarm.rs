@@ -12,26 +12,14 @@ use anyhow::{bail, ensure};
 use formats::package_version;
 use host::paths::HA_DISARMED;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
-use operation::Deferred;
 use operation::audit::{self, Entry, format_utc};
 use operation::journal::unix_seconds;
 use tools::lrm::{self, DISARM_HINT, ManagerStatus, UNFREEZE_HINT};
 use tools::{names, packages, services};
 
-use super::{Config, HA_MANAGER_TIMEOUT, awaiting_disks};
+pub use super::rearm_unit::{COMMAND, REARM_UNIT, is_rearm_pending};
+use super::{COMMAND_QUEUE_FILE, Config, HA_MANAGER_TIMEOUT, awaiting_disks};
 
-/// The `pve` subcommand that rearms HA.
-pub const COMMAND: &str = "__arm-ha";
-/// The unit and timer that rearm HA. The unit is restarted on failure, because the cluster may not have quorum yet.
-pub const REARM_UNIT: Deferred = Deferred {
-    unit: "sddc-pve-arm-ha",
-    command: COMMAND,
-    service_description: "Arm high availability again",
-    timer_description: "End of disarmed high availability",
-    unit_lines: "After=pve-cluster.service corosync.service\n",
-    service_lines: "Type=exec\nRestartSec=10\n",
-};
-pub(crate) const COMMAND_QUEUE_FILE: &str = "/etc/pve/ha/crm_commands";
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between status polls. The manager and then the nodes each update their state every ten seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -192,11 +180,6 @@ fn crm_command(node: &Node, subcommand: &[&str]) -> anyhow::Result<()> {
 fn has_quorum(node: &Node) -> anyhow::Result<bool> {
     let is_standalone = node.is_pmxcfs_mounted() && observe::shared_conf(node)?.is_none();
     Ok(is_standalone || observe::is_pmxcfs_quorate(node)?)
-}
-
-/// Returns whether rearming is pending, either because this node has scheduled it or because the marker file exists.
-pub fn is_rearm_pending(node: &Node) -> bool {
-    REARM_UNIT.is_scheduled(node) || node.exists(HA_DISARMED)
 }
 
 /// Rearms HA if this collection disarmed it, and returns whether there was anything to do. After a failure, the node

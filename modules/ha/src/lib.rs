@@ -9,12 +9,12 @@ pub mod awaiting_disks;
 pub mod checks;
 pub mod disarm;
 pub mod eligibility;
-mod first_copy;
 pub mod first_run;
 pub mod forecast;
 pub mod modules;
 mod partial;
 mod plan;
+mod rearm_unit;
 mod recoverable;
 mod replication;
 mod rules;
@@ -40,6 +40,8 @@ pub const GROUPS_FILE: &str = "/etc/pve/ha/groups.cfg";
 
 /// Timeout for `ha-manager`, which waits up to 14 s for a lock before giving up.
 const HA_MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The requests that wait for the HA manager.
+const COMMAND_QUEUE_FILE: &str = "/etc/pve/ha/crm_commands";
 
 /// The HA configuration of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

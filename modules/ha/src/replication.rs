@@ -1,6 +1,7 @@
 //! Plans and adds the replication jobs that HA guests on local ZFS need: one to each node on which HA may start them.
 //! Existing jobs are never changed.
 
+pub(crate) mod first_copy;
 pub mod replacement;
 
 use std::collections::btree_map::Entry;

@@ -16,6 +16,7 @@ use result_docs::Documented;
 use serde::Serialize;
 
 use crate::ignoring::{CLUSTER_WIDE_CHECKS, CRITICAL, NODE_OFF, PRESENCE_CHECKS};
+use crate::validate::{self, UNFINISHED_RENAMING};
 pub use separate_clusters::report_separate_clusters;
 pub use text::{forecast_lines, lines};
 
@@ -103,9 +104,6 @@ pub const CHECKS: &[Check] = &[
 
 /// Temporary marker for a node that does not respond and is not in the cluster's node list.
 const NOT_IN_NODE_LIST: &str = "left out";
-
-/// The finding of `no-remnants` while a member is being renamed. It precedes all causes that lie within the nodes.
-pub(crate) const UNFINISHED_RENAMING: &str = "the change of a member's name has not finished";
 
 /// Check IDs, ordered so that each cause precedes its possible consequences.
 const CAUSAL_ORDER: [&str; 18] = [
@@ -496,6 +494,12 @@ fn has_stale_addresses(observations: &[NodeObservation]) -> bool {
 fn lacks_quorum(observations: &[NodeObservation], name: &str) -> bool {
     let facts = observations.iter().find(|node| node.node == name).and_then(|node| node.facts.as_ref());
     facts.is_some_and(|facts| facts.quorum.as_ref().is_none_or(|quorum| !quorum.quorate))
+}
+
+/// Fails if an entry of the form `ID` or `ID:NODE` names no check.
+pub fn ensure_ignorable(entries: &[String]) -> anyhow::Result<()> {
+    let ids = check::ignored_ids(entries);
+    check::Selection::ignoring(&ids).ensure_known(&[&validate::checks(), CHECKS].concat())
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
+mod boot;
 pub mod maintenance;
 pub mod modules;
 pub mod outage;

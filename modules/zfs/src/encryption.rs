@@ -9,7 +9,8 @@ use host::Node;
 use tools::{zfs, zfs_encryption, zpool};
 
 use crate::import::UnsafeToJoin;
-use crate::pool::{Action, Request};
+use crate::pool::Action;
+use crate::request::Request;
 
 /// Returns the reasons not to give the node the storage on `dataset`, or the other storages on the pool that include it already.
 pub(crate) fn objections(

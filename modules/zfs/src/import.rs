@@ -5,13 +5,13 @@ use std::fmt;
 
 use anyhow::{bail, ensure};
 use host::Node;
-use tools::disks;
 use tools::guests::Kind;
 use tools::zpool::Pool;
 use tools::zpool::import::{self as zpool, Label, PoolDataset, STAGING_ROOT};
+use tools::{disks, names, zfs};
 
 use crate::mount_points;
-use crate::pool::Request;
+use crate::request::Request;
 
 /// The directories of which `zpool import` omits the name when it lists a pool's disks (OpenZFS `zutil_import_os.c`).
 const DEVICE_DIRS: [&str; 10] = [
@@ -90,7 +90,7 @@ pub(crate) fn plan(
         own.map(|Candidate { pool, label, .. }| {
             let is_exported = label.is_some_and(|label| label.is_exported);
             let origin = if is_exported { Origin::Exported } else { Origin::Abandoned };
-            let (datasets, encrypted) = zpool::preview(node, &pool)?;
+            let (datasets, encrypted) = preview(node, &pool)?;
             Import::new(node, pool.id().to_owned(), pool, origin, datasets, encrypted)
         })
         .transpose()
@@ -208,7 +208,7 @@ impl Import {
     /// Plans the rest of the import of a staged pool.
     pub(crate) fn of_staged(node: &Node, pool: Pool, id: String) -> anyhow::Result<Self> {
         let datasets = zpool::datasets(node, &pool.name)?;
-        let encrypted = zpool::encrypted(node, &datasets)?;
+        let encrypted = encrypted(node, &datasets)?;
         Self::new(node, id, pool, Origin::Staged, datasets, encrypted)
     }
 
@@ -324,4 +324,29 @@ fn newest_label(node: &Node, pool: &Pool) -> anyhow::Result<Option<Label>> {
         }
     }
     Ok(labels.into_iter().max_by_key(|label| label.transaction))
+}
+
+/// Returns the names of those of an imported pool's datasets that are encrypted.
+fn encrypted(node: &Node, datasets: &[PoolDataset]) -> anyhow::Result<BTreeSet<String>> {
+    let names = datasets.iter().map(|dataset| dataset.name.as_str()).collect();
+    let properties = zfs::properties(node, &names::own_name(node)?, &names)?;
+    Ok(properties
+        .into_iter()
+        .filter(|(_, properties)| properties.is_encrypted)
+        .map(|(name, _)| name)
+        .collect())
+}
+
+/// Returns the datasets of a pool that is not imported, and the [`encrypted`] ones. ZFS reveals them only after an import.
+fn preview(node: &Node, pool: &Pool) -> anyhow::Result<(Vec<PoolDataset>, BTreeSet<String>)> {
+    zpool::examine(node, pool, |temporary_name| {
+        let datasets = zpool::datasets(node, temporary_name)?;
+        let encrypted = encrypted(node, &datasets)?;
+        let rename = |text: String| text.replacen(temporary_name, &pool.name, 1);
+        let datasets = datasets.into_iter().map(|dataset| PoolDataset {
+            name: rename(dataset.name),
+            pending_mount: dataset.pending_mount.map(rename),
+        });
+        Ok((datasets.collect(), encrypted.into_iter().map(rename).collect()))
+    })
 }

@@ -10,4 +10,5 @@ mod layout;
 pub mod modules;
 mod mount_points;
 mod pool;
+mod request;
 mod storage;

@@ -1,8 +1,5 @@
 //! Decides whether a node's pool is adopted, imported or created, and does so.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use anyhow::{Context, bail, ensure};
 use formats::disk::{Disk, format_size};
 use host::{Cmd, Node, RunError};
@@ -12,6 +9,7 @@ use tools::zpool::import::PoolDataset;
 use tools::zpool::{self, Pool};
 
 use crate::import::{self, Import};
+use crate::request::Request;
 use crate::{layout, mount_points};
 
 /// The file whose presence shows that Ceph's tool for wiping disks is installed.
@@ -21,21 +19,6 @@ const CEPH_VOLUME: &str = "/usr/sbin/ceph-volume";
 /// were empty until then, so those partitions are removed for the next attempt.
 const PARTITIONS_NOT_READY: &str = "one or more devices is currently unavailable";
 const CREATION_ATTEMPTS: usize = 3;
-
-/// The pool that a node should have.
-pub(crate) struct Request<'a> {
-    pub(crate) own_name: &'a str,
-    pub(crate) name: &'a str,
-    /// Whether the node has a storage on a pool of this name, or will have one when it has joined.
-    pub(crate) has_storage: bool,
-    /// The disks for a new pool, as the user has named them.
-    pub(crate) listed: &'a [String],
-    /// The disks that are listed for the other nodes.
-    pub(crate) listed_elsewhere: BTreeMap<&'a str, Vec<String>>,
-    pub(crate) raid: Option<&'a str>,
-    pub(crate) ashift: u8,
-    pub(crate) timeout: Duration,
-}
 
 /// What happens to the pool.
 pub(crate) enum Action {

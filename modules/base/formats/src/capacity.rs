@@ -4,9 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::facts::NodeFacts;
-use crate::guest_config;
-
 /// The node facts that determine whether a guest can run on a node. `None` means that the fact was not reported.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default)]
@@ -52,24 +49,5 @@ impl StorageSpace {
     /// storage.
     pub fn usable(self) -> u64 {
         self.free.saturating_sub(self.total / 20)
-    }
-}
-
-impl From<&NodeFacts> for NodeCapacity {
-    fn from(facts: &NodeFacts) -> Self {
-        Self {
-            release: facts.version.as_ref().map(|version| version.major),
-            keeps_guest_uid: facts.version.as_ref().map(|version| guest_config::keeps_uid(&version.manager)),
-            memory: facts.memory_available,
-            huge_pages: facts.huge_pages,
-            interfaces: facts.interfaces.clone(),
-            snippets: facts.hook_scripts.clone(),
-            processor: facts.processor.clone(),
-            cpus: facts.cpus,
-            id_ranges: facts.id_ranges.clone(),
-            storages: facts.storages.clone(),
-            stale_replicas: facts.stale_replicas.clone().unwrap_or_default(),
-            zfs_problems: facts.zfs_problems.clone().unwrap_or_default(),
-        }
     }
 }

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
-use crate::capacity::StorageSpace;
+use crate::capacity::{NodeCapacity, StorageSpace};
 use crate::corosync_conf::{AUTHKEY, AUTHKEY_SIZES, ConfNode, CorosyncConf};
+use crate::guest_config;
 use crate::host_key;
 pub use crate::host_key::HostKey;
 use crate::network::addresses_equal;
@@ -525,5 +526,24 @@ impl NodeFacts {
             .as_ref()
             .is_some_and(|operation| ["create", "join"].contains(&operation.kind.as_str()));
         is_becoming_member && self.state != ClusterState::Member
+    }
+}
+
+impl From<&NodeFacts> for NodeCapacity {
+    fn from(facts: &NodeFacts) -> Self {
+        Self {
+            release: facts.version.as_ref().map(|version| version.major),
+            keeps_guest_uid: facts.version.as_ref().map(|version| guest_config::keeps_uid(&version.manager)),
+            memory: facts.memory_available,
+            huge_pages: facts.huge_pages,
+            interfaces: facts.interfaces.clone(),
+            snippets: facts.hook_scripts.clone(),
+            processor: facts.processor.clone(),
+            cpus: facts.cpus,
+            id_ranges: facts.id_ranges.clone(),
+            storages: facts.storages.clone(),
+            stale_replicas: facts.stale_replicas.clone().unwrap_or_default(),
+            zfs_problems: facts.zfs_problems.clone().unwrap_or_default(),
+        }
     }
 }

@@ -63,6 +63,11 @@ pub fn key_of(line: &str) -> Option<&str> {
     options_and_key(line.trim()).map(|(_, key)| key)
 }
 
+/// Whether a line of a key file authorises one of these keys.
+pub fn authorises(line: &str, keys: &[String]) -> bool {
+    key_of(line).is_some_and(|key| keys.iter().any(|other| other == key))
+}
+
 /// Returns the comment of a key line. ssh-keygen uses `USER@HOST` by default.
 pub fn comment_of(line: &str) -> Option<&str> {
     line.split_once(key_of(line)?).map(|(_, comment)| comment.trim())

@@ -38,11 +38,6 @@ pub struct Revocation {
     pub unverified: Vec<String>,
 }
 
-/// Whether a line of a key file authorises one of these keys.
-pub fn authorises(line: &str, keys: &[String]) -> bool {
-    root_keys::key_of(line).is_some_and(|key| keys.iter().any(|other| other == key))
-}
-
 /// Lists the key files. `Match` blocks are evaluated for logins from this node's own address and from each of
 /// `sources`. The default files are always included, because a later join or a change to sshd's configuration activates
 /// them.
@@ -148,7 +143,11 @@ impl Entry {
 /// encoding.
 pub fn without_keys(content: &[u8], keys: &[String]) -> Vec<u8> {
     let lines = content.split_inclusive(|byte| *byte == b'\n');
-    lines.filter(|line| !authorises(&String::from_utf8_lossy(line), keys)).flatten().copied().collect()
+    lines
+        .filter(|line| !root_keys::authorises(&String::from_utf8_lossy(line), keys))
+        .flatten()
+        .copied()
+        .collect()
 }
 
 /// Returns the fingerprints of root's own keys on the node `name`: the key that Proxmox VE shares, whatever its
@@ -213,13 +212,6 @@ fn read(node: &Node, path: &str) -> anyhow::Result<Vec<u8>> {
         false => None,
     };
     Ok(content.unwrap_or_default())
-}
-
-/// Expands the tokens in an `AuthorizedKeysFile` value for root, and makes the path absolute (sshd_config(5), TOKENS).
-pub(crate) fn expand_tokens(file: &str) -> String {
-    let expand = |part: &str| part.replace("%h", "/root").replace("%u", "root").replace("%U", "0");
-    let path = file.split("%%").map(expand).collect::<Vec<_>>().join("%");
-    if path.starts_with('/') { path } else { format!("/root/{path}") }
 }
 
 /// Returns the paths that match a pattern. Since OpenSSH 10.0, `AuthorizedKeysFile` may contain glob(7) wildcards.

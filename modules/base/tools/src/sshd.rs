@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use formats::root_keys;
 use host::{Cmd, FileMode, Node, WriteOutcome};
 
-use crate::{names, root_access};
+use crate::names;
 
 /// Root's main key file, which Proxmox VE turns into a link into pmxcfs.
 pub const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
@@ -118,11 +118,7 @@ impl Settings {
 
     /// Returns the absolute paths of the key files that sshd reads for root.
     pub fn root_key_files(&self) -> Vec<String> {
-        self.key_files
-            .iter()
-            .filter(|file| *file != "none")
-            .map(|file| root_access::expand_tokens(file))
-            .collect()
+        self.key_files.iter().filter(|file| *file != "none").map(|file| expand_tokens(file)).collect()
     }
 
     /// Returns the setting, if any, that prevents root from logging in with any key (sshd_config(5)). A pattern in
@@ -178,7 +174,7 @@ fn keep_keys_except(node: &Node, other_keys: &str, excluded_keys: &[String]) -> 
     let missing_in = |local_keys: &str| {
         let mut missing = missing_keys(&authorised, local_keys, &node_key);
         missing.retain(|line| {
-            !line.split_whitespace().any(grants_access) && !root_access::authorises(line, excluded_keys)
+            !line.split_whitespace().any(grants_access) && !root_keys::authorises(line, excluded_keys)
         });
         missing
     };
@@ -292,6 +288,13 @@ fn read_through_link(node: &Node, path: &str) -> anyhow::Result<String> {
 
 fn plural(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Expands the tokens in an `AuthorizedKeysFile` value for root, and makes the path absolute (sshd_config(5), TOKENS).
+fn expand_tokens(file: &str) -> String {
+    let expand = |part: &str| part.replace("%h", "/root").replace("%u", "root").replace("%U", "0");
+    let path = file.split("%%").map(expand).collect::<Vec<_>>().join("%");
+    if path.starts_with('/') { path } else { format!("/root/{path}") }
 }
 
 #[cfg(test)]

@@ -144,7 +144,7 @@ pub fn revoke(
     sources: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<Revocation> {
-    let is_revoked = |line: &str| root_access::authorises(line, keys);
+    let is_revoked = |line: &str| root_keys::authorises(line, keys);
     let is_shared = node.pmxcfs().read(SHARED)?.unwrap_or_default().lines().any(is_revoked);
     if is_shared {
         remove_matching(node, is_revoked, deadline)?;

@@ -15,14 +15,12 @@ use host::{Deadline, FileMode, Node, Progress};
 use tools::lrm::ManagerStatus;
 use tools::{ha_manager, zfs};
 
-use crate::disarm::{self, COMMAND_QUEUE_FILE};
 use crate::eligibility::NodeCapabilities;
 use crate::forecast::recovery::{self, HaGuest};
+use crate::forecast::waiting_nodes::must_wait;
+pub use crate::forecast::waiting_nodes::{REMEDY, describe, nodes};
 use crate::forecast::{Change, Cluster, HaChange};
-use crate::{Config, HA_MANAGER_TIMEOUT, recoverable};
-
-/// How a node gets the disks.
-pub const REMEDY: &str = "give the node the guests' storages (sddc.pve.zfs), and run sddc.pve.ha";
+use crate::{COMMAND_QUEUE_FILE, Config, HA_MANAGER_TIMEOUT, rearm_unit, recoverable};
 
 /// The content of a marker once the manager has accepted the request. It is not repeated, because the administrator may
 /// have ended the maintenance on purpose.
@@ -41,7 +39,7 @@ pub fn after_join(node: &Node, name: &str) -> anyhow::Result<Option<String>> {
     node.write(&marker(name), b"", FileMode::Private)?;
     if !ManagerStatus::read(node)?.is_disarmed() {
         request_maintenance(node, name)?;
-    } else if !disarm::is_rearm_pending(node) {
+    } else if !rearm_unit::is_rearm_pending(node) {
         anyhow::bail!("HA is disarmed, and then accepts no request for maintenance");
     }
     Ok(Some(format!("{}: {REMEDY}", describe(name))))
@@ -79,12 +77,6 @@ pub fn describe_failure(name: &str, error: &anyhow::Error) -> String {
     )
 }
 
-/// Returns the nodes that are in maintenance mode because they lacked disks when they joined.
-pub fn nodes(node: &Node, manager: &ManagerStatus) -> anyhow::Result<BTreeSet<String>> {
-    let marked = node.pmxcfs().list(AWAITING_DISKS)?;
-    Ok(marked.into_iter().filter(|name| manager.is_maintenance_requested(name)).collect())
-}
-
 /// Returns those of [`nodes`] that are otherwise in service, and so are expected to run and to vote.
 pub fn in_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
@@ -94,17 +86,6 @@ pub fn in_service(node: &Node) -> anyhow::Result<BTreeSet<String>> {
         }
     }
     Ok(names)
-}
-
-/// Says why HA does not use these nodes, without the remedy.
-pub fn describe(names: &str) -> String {
-    format!("HA keeps {names} in maintenance mode until the disks of its guests are there")
-}
-
-/// Returns whether HA could send one of the guests to this node without its disks. Maintenance mode would move the node's
-/// own guests away, so a node that has any never waits.
-pub(crate) fn must_wait(guests: &[HaGuest], name: &str) -> bool {
-    guests.iter().all(|guest| guest.node != name) && guests.iter().any(|guest| guest.awaits_disks_on(name))
 }
 
 /// Returns the waiting nodes that need no further disks once HA has been changed. A node that `maintenance` or `update` is

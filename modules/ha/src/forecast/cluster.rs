@@ -18,9 +18,10 @@ use tools::{calendar, ceph, quorumtool};
 use super::ceph::Layout;
 use super::recovery::{self, HaGuest};
 use super::votes::Votes;
+use super::waiting_nodes;
 use super::{Cause, Change, Obstacle};
 use crate::eligibility::NodeCapabilities;
-use crate::{Config, awaiting_disks, recoverable};
+use crate::{Config, recoverable};
 
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -83,7 +84,7 @@ impl Cluster {
     pub(crate) fn has_disks(&self, name: &str) -> bool {
         self.votes.membership.online.contains(name)
             && !self.has_unread_replicas
-            && !awaiting_disks::must_wait(&self.guests, name)
+            && !waiting_nodes::must_wait(&self.guests, name)
     }
 
     fn read_with(
@@ -128,7 +129,7 @@ impl Cluster {
         manager: &ManagerStatus,
         change: &Change,
     ) -> anyhow::Result<()> {
-        let awaiting_disks = awaiting_disks::nodes(node, manager)?;
+        let awaiting_disks = waiting_nodes::nodes(node, manager)?;
         let ends = |name: &String| change.ending_maintenance.contains(name) && !awaiting_disks.contains(name);
         let stays = |name: &String| manager.is_maintenance_requested(name) && !ends(name);
         let names = self.votes.online().map(str::to_owned);
@@ -143,7 +144,7 @@ impl Cluster {
         let mut names: Vec<String> = change.joining.iter().map(|joining| joining.name.clone()).collect();
         names.extend(self.awaiting_disks.iter().filter(|_| change.ha.is_some()).cloned());
         for name in names {
-            if awaiting_disks::must_wait(&self.guests, &name) {
+            if waiting_nodes::must_wait(&self.guests, &name) {
                 self.in_maintenance.insert(name.clone());
                 self.awaiting_disks.insert(name);
             } else {

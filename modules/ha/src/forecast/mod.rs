@@ -8,13 +8,13 @@ mod protection;
 pub(crate) mod recovery;
 mod text;
 pub mod votes;
+pub(crate) mod waiting_nodes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use result_docs::Documented;
 use serde::Serialize;
 
-use crate::awaiting_disks;
 pub use crate::eligibility::Cause;
 pub use change::{Change, HaChange, JoiningNode};
 pub use cluster::{Cluster, Scope, nodes_without_device_vote};
@@ -246,7 +246,7 @@ impl Failure<'_> {
         let waiting: Vec<&str> = waiting.filter(is_target).collect();
         let reason = format!("HA may not use {} before the guests' disks are there", text::list(&waiting));
         (!waiting.is_empty() && !in_service.iter().any(is_target))
-            .then(|| [Obstacle::new(Cause::Replica, reason, awaiting_disks::REMEDY)])
+            .then(|| [Obstacle::new(Cause::Replica, reason, waiting_nodes::REMEDY)])
     }
 }
 

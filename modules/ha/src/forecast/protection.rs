@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use result_docs::Documented;
 use serde::{Deserialize, Serialize};
 
+use super::waiting_nodes;
 use super::{Cause, Forecast, Obstacle, Outcome, text};
-use crate::awaiting_disks;
 
 /// The risk that the failure of a node makes HA reset others.
 const RESET: &str = "reset";
@@ -55,7 +55,7 @@ impl Forecast {
         let remedy = reported.first().map(|found| found.obstacle.remedy.as_str());
         let mut advice: Vec<String> =
             remedy.iter().map(|remedy| format!("For protection, {remedy}.")).collect();
-        if remedy != Some(awaiting_disks::REMEDY) {
+        if remedy != Some(waiting_nodes::REMEDY) {
             advice.extend(self.describe_awaiting_disks());
         }
         Protection {
@@ -77,7 +77,7 @@ impl Forecast {
     pub(super) fn describe_awaiting_disks(&self) -> Option<String> {
         let names = text::list(&self.awaiting_disks);
         (!self.awaiting_disks.is_empty())
-            .then(|| format!("{}: {}.", awaiting_disks::describe(&names), awaiting_disks::REMEDY))
+            .then(|| format!("{}: {}.", waiting_nodes::describe(&names), waiting_nodes::REMEDY))
     }
 
     /// Lists the obstacles that matter for a comparison. Resources are frozen for a moment after many changes. Of a

@@ -16,9 +16,9 @@ use operation::cluster_lock::ClusterLock;
 use tools::guests::{self, Kind};
 use tools::zfs;
 
+pub use super::first_copy::Waiting;
 use super::{Demand, Members, Plan, Planner, RecoverableResource, unsupported_volumes};
 use crate::Config;
-pub use crate::first_copy::Waiting;
 
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

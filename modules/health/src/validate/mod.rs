@@ -33,6 +33,7 @@ use tools::{corosync_log, zpool};
 use crate::ignoring;
 pub(crate) use reminders::GUESTS_AVAILABLE;
 pub use storages::StorageStates;
+pub(crate) use system::UNFINISHED_RENAMING;
 use table::{CHECKS, IN_CLUSTER};
 pub use view::View;
 
@@ -77,12 +78,6 @@ pub fn checks() -> Vec<Check> {
 /// Returns the IDs of the Ceph, HA, backup and replication checks.
 pub fn workload_checks() -> impl Iterator<Item = &'static str> {
     checks().into_iter().map(|check| check.id).skip_while(|id| *id != storages::CHECK.id).skip(1)
-}
-
-/// Fails if an entry of the form `ID` or `ID:NODE` names no check.
-pub fn ensure_ignorable(entries: &[String]) -> anyhow::Result<()> {
-    let ids = formats::check::ignored_ids(entries);
-    formats::check::Selection::ignoring(&ids).ensure_known(&[&checks(), crate::causes::CHECKS].concat())
 }
 
 /// Replaces the group names `ceph` and `ha` with the IDs of their checks, and keeps all other entries.

@@ -13,6 +13,9 @@ use tools::time_sync;
 
 use super::{Subject, view};
 
+/// The finding of `no-remnants` while a member is being renamed. It precedes all causes that lie within the nodes.
+pub(crate) const UNFINISHED_RENAMING: &str = "the change of a member's name has not finished";
+
 pub(super) fn pmxcfs_writable(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if subject.expected.is_read_only {
         return Finding::skipped("check mode does not allow writes");
@@ -76,7 +79,7 @@ pub(super) fn services_enabled(subject: &Subject<'_>) -> anyhow::Result<Finding>
 pub(super) fn no_remnants(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if subject.node.exists(host::paths::NAME_CHANGES) {
         let hint = "run sddc.pve.rename again, with the same inventory. Until then, do not arm HA";
-        return Finding::failed(crate::causes::UNFINISHED_RENAMING, hint);
+        return Finding::failed(UNFINISHED_RENAMING, hint);
     }
     if subject.node.exists(host::paths::ADDRESS_CHANGES) {
         let hint = "run sddc.pve.readdress again, with the same inventory";

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tools::reboot_required;
 
 use super::{Record, StoppedGuest, running_guests};
-use crate::outage::selection::guests_started_at_boot;
+use crate::boot::guests_started_at_boot;
 
 /// The dpkg status file, which dpkg rewrites on every package change.
 const DPKG_STATUS: &str = "/var/lib/dpkg/status";

@@ -12,7 +12,7 @@ use super::inspect::{guests_migrated_from, has_ha, is_awaiting_disks, split_by_h
 use super::migration::migrate;
 use super::power::{is_running, shut_down_all, start_all};
 use super::{GuestChanges, MovedGuest, Record, Request, StoppedGuest, TOOL_TIMEOUT, ha_return};
-use crate::outage::start::await_node;
+use crate::boot::await_node;
 
 /// Number of seconds after which a guest that is still running is assumed to have ignored its shutdown request.
 const SHUTDOWN_PENDING_SECONDS: u64 = 3600;

@@ -15,7 +15,8 @@ use tools::{ceph, guests, mounts, names, pmxcfs, services, tasks};
 use super::progress::{Attempt, Status};
 use super::start::{self, AT_BOOT};
 use super::stopping::GuestShutdown;
-use super::{POLL_INTERVAL, TOOL_TIMEOUT, selection};
+use super::{POLL_INTERVAL, TOOL_TIMEOUT};
+use crate::boot;
 use crate::maintenance::{StoppedGuest, running_guests};
 
 /// The subcommand of the `pve` binary that runs one of these steps.
@@ -163,7 +164,7 @@ fn record_guests(node: &Node, running_guests: &[StoppedGuest], osds: u64) -> any
     // So do the guests that Proxmox VE is about to start, for example as soon as the node has quorum.
     let is_about_to_start = !hold::is_holding(node) && hold::is_booting(node)?;
     let awaited = if is_about_to_start {
-        selection::guests_started_at_boot(node, &names::own_name(node)?)?
+        boot::guests_started_at_boot(node, &names::own_name(node)?)?
     } else {
         Vec::new()
     };

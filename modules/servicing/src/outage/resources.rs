@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::bail;
-use formats::ha_config::Section;
 use host::{Deadline, Node, Progress};
 use operation::hold;
 use tools::guests::Kind;
@@ -13,19 +12,11 @@ use tools::ha_manager;
 use tools::lrm::ManagerStatus;
 
 use super::{POLL_INTERVAL, TOOL_TIMEOUT, restored};
+use crate::boot;
 use crate::maintenance::StoppedGuest;
 
 /// Timeout for the HA manager to react to a change. It runs every ten seconds.
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Returns the guests for which `qm` and `pct` currently forward requests to HA (PVE/HA/Config.pm, `vm_is_ha_managed`).
-pub(super) fn managed_guests(node: &Node) -> anyhow::Result<BTreeSet<u32>> {
-    let manager = ManagerStatus::read(node)?;
-    if manager.is_disarmed() && !manager.is_frozen() {
-        return Ok(BTreeSet::new());
-    }
-    Ok(guest_ids(&ha::Config::read(node)?.resources, |state| state != "ignored"))
-}
 
 /// Returns the guests that this node's LRM will start as soon as it is released. The list is empty unless the LRM is
 /// held.
@@ -33,7 +24,7 @@ pub(super) fn waiting_for_lrm(node: &Node, own_name: &str) -> anyhow::Result<Vec
     if !hold::is_lrm_held(node) {
         return Ok(Vec::new());
     }
-    let started = guest_ids(&ha::Config::read(node)?.resources, |state| state == "started");
+    let started = boot::guest_ids(&ha::Config::read(node)?.resources, |state| state == "started");
     let local_guests = observe::all_guests(node)?.remove(own_name).unwrap_or_default();
     Ok(local_guests
         .iter()
@@ -50,15 +41,7 @@ pub(super) fn guests_in_state(node: &Node, matches: impl Fn(&str) -> bool) -> an
         .filter(|held| resources.iter().all(|live| live.id != held.id))
         .collect();
     resources.extend(held);
-    Ok(guest_ids(&resources, matches))
-}
-
-fn guest_ids(resources: &[Section], matches: impl Fn(&str) -> bool) -> BTreeSet<u32> {
-    resources
-        .iter()
-        .filter(|resource| matches(resource.state()))
-        .filter_map(|resource| resource.id.parse().ok())
-        .collect()
+    Ok(boot::guest_ids(&resources, matches))
 }
 
 /// Sets a guest's request state to `stopped` if HA would otherwise start it, and returns whether the state was changed.

@@ -17,6 +17,7 @@ use super::replicas::{self, Comparison, Verdict};
 use super::restored::{self, HELD_REPLICATION};
 use super::start::AT_BOOT;
 use super::{disks, replica_advice, resources};
+use crate::boot;
 use crate::maintenance::StoppedGuest;
 
 /// Which guests to start, which to keep stopped, and which replication jobs to enable.
@@ -65,7 +66,7 @@ impl Selection {
             .iter()
             .map(|guest| StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) })
             .collect();
-        let managed = resources::managed_guests(node)?;
+        let managed = boot::managed_guests(node)?;
         let is_restored = restored::is_held(node)?;
         let incomplete = disks::guests_with_missing_disks(node, own_name, &local_guests)?;
         let uncompared = incomplete.iter().filter(|_| !is_restored).map(|(guest, _)| guest.clone());
@@ -97,7 +98,7 @@ impl Selection {
             let should_start = if ha_guests.contains(&guest.vmid) {
                 started.contains(&guest.vmid)
             } else {
-                starts_on_boot(node, own_name, &guest)?
+                boot::starts_on_boot(node, own_name, &guest)?
             };
             if unstartable.contains(&guest.vmid) {
                 self.kept_stopped.push(guest);
@@ -122,7 +123,7 @@ impl Selection {
         let held_jobs = node.pmxcfs().list(HELD_REPLICATION)?;
         let is_wanted = |job: &Job| held_jobs.contains(&job.id) || (job.is_enabled && !is_restored);
         let storages = observe::storage_list(node)?;
-        let managed = resources::managed_guests(node)?;
+        let managed = boot::managed_guests(node)?;
         let mut inspector = Inspector::new(node, own_name, &storages);
         for guest in guests {
             let Some(comparison) = comparisons.remove(&guest.vmid) else { continue };
@@ -209,22 +210,4 @@ fn guests_whose_jobs_fail(
         failing.extend(is_lost.then_some(guest.vmid));
     }
     Ok(failing)
-}
-
-/// Returns the guests that pve-guests.service starts. It leaves HA guests to HA (PVE/API2/Nodes.pm, `startall`).
-pub(crate) fn guests_started_at_boot(node: &Node, own_name: &str) -> anyhow::Result<Vec<StoppedGuest>> {
-    let (managed, mut started) = (resources::managed_guests(node)?, Vec::new());
-    for guest in observe::all_guests(node)?.remove(own_name).unwrap_or_default() {
-        let guest = StoppedGuest { vmid: guest.vmid, kind: Kind::from_vmlist(&guest.kind) };
-        if !managed.contains(&guest.vmid) && starts_on_boot(node, own_name, &guest)? {
-            started.push(guest);
-        }
-    }
-    Ok(started)
-}
-
-/// A template keeps the `onboot` setting of the guest that it was made from, but cannot start.
-fn starts_on_boot(node: &Node, own_name: &str, guest: &StoppedGuest) -> anyhow::Result<bool> {
-    let config = guests::config(node, own_name, guest.kind, guest.vmid)?;
-    Ok(config.starts_on_boot && !config.is_template)
 }

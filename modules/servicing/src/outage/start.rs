@@ -20,6 +20,7 @@ use super::member::online;
 use super::progress::Status;
 use super::record::Outage;
 use super::{TOOL_TIMEOUT, failback, resources, restored, starting};
+use crate::boot;
 
 /// The subcommand of the `pve` binary that starts the guests at boot.
 pub const COMMAND: &str = "__start";
@@ -284,13 +285,6 @@ pub fn is_due(node: &Node, is_requested: bool) -> anyhow::Result<bool> {
         || is_requested && node.is_pmxcfs_mounted() && has_leftovers()?)
 }
 
-/// Waits until this node has quorum and has finished booting.
-pub fn await_node(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
-    deadline.wait(node, "this node to be ready for guests", POLL_INTERVAL, || {
-        Ok(not_ready_reason(node)?.map_or(Progress::Done(()), |reason| Progress::Pending(reason.to_owned())))
-    })
-}
-
 /// Waits for the members and OSDs that were up before the shutdown. Returns whatever is still missing at the deadline.
 pub fn await_cluster(node: &Node, deadline: Deadline) -> anyhow::Result<Vec<String>> {
     deadline.wait(node, "the cluster", POLL_INTERVAL, || {
@@ -334,7 +328,7 @@ pub fn try_lock(node: &Node) -> anyhow::Result<Option<host::Lock>> {
 
 /// The entry point of the boot unit. It fails as long as there is no quorum, and systemd then restarts it.
 pub fn at_boot(node: &Node) -> anyhow::Result<String> {
-    await_node(node, Deadline::after(node, BOOT_TIMEOUT))?;
+    boot::await_node(node, Deadline::after(node, BOOT_TIMEOUT))?;
     let mut lines = await_cluster(node, Deadline::after(node, BOOT_TIMEOUT))?;
     let cluster_name =
         observe::shared_conf(node)?.unwrap_or_default().cluster_name().unwrap_or_default().to_owned();
@@ -382,16 +376,6 @@ pub fn at_boot(node: &Node) -> anyhow::Result<String> {
     AT_BOOT.clear(node)?;
     lines.extend(result.unwrap_or_else(|error| vec![format!("{error:#}")]));
     Ok(lines.join("; "))
-}
-
-/// Returns the reason why this node cannot start guests yet. The node must not be released before pve-guests.service
-/// has run in this boot, because that unit would then start all guests with `onboot`.
-fn not_ready_reason(node: &Node) -> anyhow::Result<Option<&'static str>> {
-    let is_standalone = node.is_pmxcfs_mounted() && observe::shared_conf(node)?.is_none();
-    if !is_standalone && !observe::is_pmxcfs_quorate(node)? {
-        return Ok(Some("the node has no quorum"));
-    }
-    Ok(hold::is_booting(node)?.then_some("the node is still booting"))
 }
 
 fn missing_members_and_osds(node: &Node) -> anyhow::Result<Vec<String>> {

@@ -18,6 +18,7 @@ use tools::{pvesm, sdn};
 use super::disks::STORAGE_STATUS_TIMEOUT;
 use super::progress::{Attempt, OtherMembers};
 use super::{POLL_INTERVAL, TOOL_TIMEOUT, resources};
+use crate::boot;
 use crate::maintenance::{StoppedGuest, running_guests};
 
 /// The lock file that vzdump holds while it runs (pve-manager `PVE/VZDump.pm`).
@@ -218,7 +219,7 @@ fn start(run: &mut Run<'_>, own_name: &str, guest: &StoppedGuest) -> anyhow::Res
         && guests::paused(node, TOOL_TIMEOUT)?.contains(vmid);
     let (is_running, is_managed) = (
         !is_paused_for_backup && is_guest_running(node, own_name, guest)?,
-        resources::managed_guests(node)?.contains(vmid),
+        boot::managed_guests(node)?.contains(vmid),
     );
     if !is_running && !is_managed {
         ensure!(host == own_name, "it has moved to {host} and is stopped there");

@@ -10,7 +10,8 @@ use formats::guest_config::GuestConfig;
 use host::{Deadline, Node, Progress};
 use tools::guests::{self, Kind};
 
-use super::{POLL_INTERVAL, TOOL_TIMEOUT, resources};
+use super::{POLL_INTERVAL, TOOL_TIMEOUT};
+use crate::boot;
 use crate::maintenance::{SHUTDOWN_TIMEOUT, StoppedGuest};
 
 /// The maximum number of concurrent requests. Each `qm` call starts a Perl process that uses 150 MB of memory.
@@ -112,7 +113,7 @@ impl<'n> GuestShutdown<'n> {
         let (node, deadline) = (self.node, self.deadline);
         self.resume_paused(group);
         // If the HA state is unreadable, `qm` cannot forward a request to HA either.
-        let managed = resources::managed_guests(node).unwrap_or_default();
+        let managed = boot::managed_guests(node).unwrap_or_default();
         let results = node.parallel_map(group, MAX_PARALLEL, |Guest { id, config }| {
             let timeout = match () {
                 // The command returns immediately, and HA stops the guest forcibly when the timeout expires.

@@ -1,17 +1,15 @@
 //! `zpool import`: finds the pools on this node's disks, examines them, and imports them. The caller decides which.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use host::{Cmd, Deadline, Node, Progress};
 
 use super::{Pool, TIMEOUT, cause, status};
-use crate::{names, zfs};
 
 /// The alternative root of a pool that is *staged*: imported, but unable to cover any directory of the system.
 pub const STAGING_ROOT: &str = "/mnt/sddc-pve";
-/// The name of a pool during [`preview`], which hides it from Proxmox VE.
+/// The name of a pool during [`examine`], which hides it from Proxmox VE.
 const PREVIEW_NAME: &str = "sddc-pve-preview";
 /// The timeout for reading the labels of all disks, and for an import, which replays the pool's log.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -66,38 +64,24 @@ pub fn own_host_id(node: &Node) -> anyhow::Result<u32> {
     Ok(bytes.first_chunk().copied().map_or(0, u32::from_ne_bytes))
 }
 
+/// Imports a pool read-only, calls `read` with its temporary name, and exports it again. This leaves the disks as they are,
+/// including the name of the last host.
+pub fn examine<T>(
+    node: &Node,
+    pool: &Pool,
+    read: impl FnOnce(&str) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    import(node, &["-f", "-N", "-R", STAGING_ROOT, "-o", "readonly=on", "-t", pool.id(), PREVIEW_NAME])?;
+    let result = read(PREVIEW_NAME);
+    export(node, PREVIEW_NAME)?;
+    result
+}
+
 /// Lists the datasets of an imported pool.
 pub fn datasets(node: &Node, pool: &str) -> anyhow::Result<Vec<PoolDataset>> {
     let args =
         ["list", "-H", "-t", "filesystem,volume", "-o", "name,mountpoint,canmount,mounted", "-r", pool];
     node.run_ok(&Cmd::new("zfs", args, IMPORT_TIMEOUT))?.stdout.lines().map(parse_dataset).collect()
-}
-
-/// Returns the names of those of an imported pool's datasets that are encrypted.
-pub fn encrypted(node: &Node, datasets: &[PoolDataset]) -> anyhow::Result<BTreeSet<String>> {
-    let names = datasets.iter().map(|dataset| dataset.name.as_str()).collect();
-    let properties = zfs::properties(node, &names::own_name(node)?, &names)?;
-    Ok(properties
-        .into_iter()
-        .filter(|(_, properties)| properties.is_encrypted)
-        .map(|(name, _)| name)
-        .collect())
-}
-
-/// Returns the [`datasets`] of a pool that is not imported, and the [`encrypted`] ones. ZFS reveals them only after an
-/// import. This one is read-only, so it leaves the disks as they are, including the name of the last host.
-pub fn preview(node: &Node, pool: &Pool) -> anyhow::Result<(Vec<PoolDataset>, BTreeSet<String>)> {
-    import(node, &["-f", "-N", "-R", STAGING_ROOT, "-o", "readonly=on", "-t", pool.id(), PREVIEW_NAME])?;
-    let listing =
-        datasets(node, PREVIEW_NAME).and_then(|datasets| Ok((encrypted(node, &datasets)?, datasets)));
-    export(node, PREVIEW_NAME)?;
-    let (encrypted, datasets) = listing?;
-    let rename = |text: String| text.replacen(PREVIEW_NAME, &pool.name, 1);
-    let datasets = datasets.into_iter().map(|dataset| PoolDataset {
-        name: rename(dataset.name),
-        pending_mount: dataset.pending_mount.map(rename),
-    });
-    Ok((datasets.collect(), encrypted.into_iter().map(rename).collect()))
 }
 
 /// Returns the ID of an imported pool if it is staged.

@@ -13,8 +13,8 @@ use module_support::steps::Timing;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::first_copy::Waiting;
 use crate::forecast::HaChange;
+use crate::replication::first_copy::Waiting;
 
 /// The validated module arguments.
 #[derive(Clone, Deserialize, Options)]

@@ -28,7 +28,7 @@ pub static MODULE: Module<Node, Output> =
 
 /// Runs the module with validated arguments.
 pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
-    validate::ensure_ignorable(&args.ignore)?;
+    causes::ensure_ignorable(&args.ignore)?;
     let hosts = pve_inventory_info::hosts(args.hosts)?;
     let cluster = args
         .cluster_name

@@ -34,7 +34,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             "option \"ignore\" contains {entry:?}: write each entry as ID or ID:NODE"
         )));
     }
-    crate::validate::ensure_ignorable(&args.ignore)?;
+    crate::causes::ensure_ignorable(&args.ignore)?;
     let mut steps = Steps::start(node);
     let is_requested = args.state == State::Present;
     let is_timer_current = steps.attempt(node, "inspect the timer", || match args.state {

@@ -12,6 +12,7 @@ use module_support::session::Session;
 use module_support::steps::{Steps, WorkResult};
 use tools::{names, sdn};
 
+use crate::boot;
 use crate::maintenance::running_guests;
 use crate::outage::selection::Selection;
 use crate::outage::start::{self, Request, START_TIMEOUT};
@@ -29,7 +30,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let (own_name, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
     let will_start = !check_mode && start::is_due(node, true)?;
     if will_start {
-        start::await_node(node, Deadline::after(node, timeout))?;
+        boot::await_node(node, Deadline::after(node, timeout))?;
     }
     ensure_cluster(node, &args.cluster_name)?;
     if !args.wait && !check_mode {

@@ -17,7 +17,8 @@ use serde_json::Value;
 use tools::{disks, names, zpool};
 
 use crate::import::{self, Import, UnsafeToJoin};
-use crate::pool::{self, Action};
+use crate::pool::Action;
+use crate::request::Request;
 use crate::{encryption, layout, storage};
 use spec::{Args, Output, State};
 
@@ -42,16 +43,8 @@ fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> Modu
     let (raid, ashift) = (args.raid.as_deref(), args.ashift);
     let is_on_pool = |storage: &Storage| storage.zfs_pool().map(zpool::pool_of) == Some(name);
     let has_storage = is_import || observe::storage_list(node)?.used_by(&own_name).any(is_on_pool);
-    let pool = pool::Request {
-        own_name: &own_name,
-        name,
-        has_storage,
-        listed,
-        listed_elsewhere,
-        raid,
-        ashift,
-        timeout,
-    };
+    let pool =
+        Request { own_name: &own_name, name, has_storage, listed, listed_elsewhere, raid, ashift, timeout };
     let storage = storage::Request { own_name: &own_name, pool: name, id: args.storage.as_deref() };
     let all_disks = if is_import {
         Vec::new()
@@ -132,7 +125,7 @@ fn ensure_writable(node: &Node, args: &Args) -> anyhow::Result<()> {
 fn plan(
     node: &Node,
     args: &Args,
-    pool: &pool::Request<'_>,
+    pool: &Request<'_>,
     storage: &storage::Request<'_>,
     all_disks: &[Disk],
     notes: &mut Vec<String>,

@@ -13,8 +13,8 @@ use operation::journal::unix_seconds;
 use serde::{Deserialize, Serialize};
 use tools::zfs::{Dataset, Datasets};
 
-use super::first_run::Members;
-use super::replication::FirstCopy;
+use super::FirstCopy;
+use crate::first_run::Members;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How often the amount of copied data is measured, unless the caller asks for interim results.
