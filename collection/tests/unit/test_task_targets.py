@@ -85,7 +85,8 @@ SELECTIONS = ("select", "selectattr", "reject", "rejectattr", "difference")
 def origin(value, task):
     """Return the origin of a YAML value, following variables to all their definitions."""
     if isinstance(value, str):
-        return origin_of_expression(Environment().parse(value), task)
+        is_verified = value in VERIFIED
+        return Origin.INVENTORY if is_verified else origin_of_expression(Environment().parse(value), task)
     parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else []
     return max((origin(part, task) for part in parts), default=Origin.INVENTORY)
 
@@ -143,9 +144,7 @@ def test_node_cannot_name_the_host_to_which_a_task_is_delegated():
     delegated = [(label, task) for label, task in TASKS if "delegate_to" in task]
     assert len(delegated) > 50
     chosen_by_a_node = [
-        label
-        for label, task in delegated
-        if task["delegate_to"] not in VERIFIED and origin(task["delegate_to"], task) != Origin.INVENTORY
+        label for label, task in delegated if origin(task["delegate_to"], task) != Origin.INVENTORY
     ]
     assert not chosen_by_a_node, "\n".join(chosen_by_a_node)
 
