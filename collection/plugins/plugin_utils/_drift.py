@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 def predicted_changes(reports: list[_summary.Report]) -> list[str]:
     """Return what each playbook would change, as its own summary has it but without omissions."""
-    lines = []
+    lines: list[str] = []
     changes = [report for report in reports if report.is_changed and report.is_check_mode]
     for playbook in dict.fromkeys(report.playbook for report in changes):
         own = [report for report in changes if report.playbook == playbook]
@@ -36,7 +36,9 @@ def summarise(options: Mapping[str, Any], task: Any, task_vars: Mapping[str, Any
             differences.append(options["results_are"])
     if not differences:
         return result
-    heading = "Differences from the inventory:" if fails else "Differences that this playbook does not change:"
+    heading = (
+        "Differences from the inventory:" if fails else "Differences that this playbook does not change:"
+    )
     result["shown"] = "\n".join([result["shown"], heading, *(f"  - {line}" for line in differences)])
     if fails:
         result.update(failed=True, msg="the cluster differs from the inventory: see the list above")

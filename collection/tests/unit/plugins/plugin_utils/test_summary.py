@@ -141,7 +141,9 @@ def drift(**options):
     task_vars = {"ansible_play_hosts_all": list(HOSTS), "ansible_play_hosts": list(HOSTS), "hostvars": {}}
     options = {"imports": ["site", "ha", "monitoring"], "differences": [], **options}
     result = _drift.summarise(options, task(playbook="deploy", check_mode=True), task_vars)
-    return bool(result.get("failed")), [line for line in result["shown"].splitlines() if line.startswith("  - ")]
+    return bool(result.get("failed")), [
+        line for line in result["shown"].splitlines() if line.startswith("  - ")
+    ]
 
 
 def test_drift_lists_every_predicted_change_and_fails():
@@ -151,7 +153,12 @@ def test_drift_lists_every_predicted_change_and_fails():
     summary(playbook="monitoring", check_mode=True, changes=["files"])
     assert drift(fails_on_drift=True, differences=["links"]) == (
         True,
-        ["  - sddc.pve.site: a: done", f"  - sddc.pve.ha: {'x' * 500}", "  - sddc.pve.monitoring: files", "  - links"],
+        [
+            "  - sddc.pve.site: a: done",
+            f"  - sddc.pve.ha: {'x' * 500}",
+            "  - sddc.pve.monitoring: files",
+            "  - links",
+        ],
     )
 
 
