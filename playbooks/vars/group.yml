@@ -58,8 +58,8 @@ __pve_datacenter_wanted: >-
 __pve_has_cluster: "{{ __pve_deployment.has_cluster | default(false) and not (ansible_check_mode and __pve_deployment.joining) }}"
 # Whether the preview of HA would miss the vote or the storage that a real run has added by then.
 __pve_ha_must_wait: >-
-  {{ ansible_check_mode and __pve_has_cluster and (
-  __pve_qdevice_applies and __pve_qdevice_state == 'present' and not __pve_deployment.has_qdevice or
+  {{ ansible_check_mode and __pve_has_cluster and
+  (__pve_qdevice_applies and __pve_qdevice_state == 'present' and not __pve_deployment.has_qdevice or
   (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_zfs_plan.did')).values() is any or
   (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_ceph_plan.steps')).values() is any or
   (groups[__pve_group] | sddc.pve.collect(hostvars, '__pve_ceph_pool_changes.changed')).values() is any) }}
