@@ -251,6 +251,7 @@ impl Round<'_> {
                     service.change_state(requested, None);
                 }
             }
+            "stopped" if !service.cmd.is_empty() => self.run_move_command(&mut service),
             "stopped" if config.state() == "disabled" => {}
             "stopped" if self.fenceable_nodes.contains(&node) => service.change_state("fence", None),
             "stopped" if config.state() == "started" => service.change_state("request_start", None),
@@ -270,6 +271,15 @@ impl Round<'_> {
             _ => {}
         }
         service
+    }
+
+    /// Starts the migration or relocation that the administrator has requested, or drops it if its target is offline.
+    fn run_move_command(&self, service: &mut Service) {
+        if let [action, target] = &std::mem::take(&mut service.cmd)[..]
+            && self.is_online(target)
+        {
+            service.change_state(action, Some(target));
+        }
     }
 
     fn next_state_when_started(
@@ -294,11 +304,8 @@ impl Round<'_> {
         if config.state() != "started" {
             return service.change_state("request_stop", None);
         }
-        if let [action, target] = &std::mem::take(&mut service.cmd)[..] {
-            if self.is_online(target) {
-                service.change_state(action, Some(target));
-            }
-            return;
+        if !service.cmd.is_empty() {
+            return self.run_move_command(service);
         }
         let has_failed = result.is_some_and(|result| result.exit_code != 0);
         if has_failed {
