@@ -31,6 +31,7 @@ cargo xtask COMMAND
   test --full               run all tests, except long tests that have already passed with this version
   layer NAME                run one test with its output on the terminal
   acceptance [SCENARIO…]    run the acceptance scenarios, which verify the documented behaviour in the lab
+  disposable root@ADDRESS…  run the scenarios for real Proxmox VE nodes on three spare nodes, which it destroys
   exposure HOST…            compare what these hosts expose with docs/security.md
   lab COMMAND               manage the lab's nodes: up, down, status, ssh, … (`cargo xtask lab help`)
 
@@ -85,7 +86,9 @@ fn run(args: &[String]) -> Result<()> {
             .dir(project.root())
             .run(),
         "tidy" => tidy::run(&project, rest),
-        "acceptance" | "bench" | "exposure" | "lab" | "large" | "soak" => proof::exec(&project, args),
+        "acceptance" | "bench" | "disposable" | "exposure" | "lab" | "large" | "soak" => {
+            proof::exec(&project, args)
+        }
         "help" | "--help" | "-h" => {
             print!("{HELP}");
             Ok(())

@@ -3,6 +3,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
+use std::io::{self, BufRead, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -110,6 +111,22 @@ impl Cmd {
     pub fn log(mut self, file: &std::fs::File) -> Result<std::process::ExitStatus> {
         self.command.stdout(file.try_clone()?).stderr(file.try_clone()?);
         self.command.status().with_context(|| format!("can't start {self}"))
+    }
+
+    /// Runs the command with this process's standard input, and copies its output to both standard output and `file`.
+    /// The caller must check the exit status.
+    pub fn tee(mut self, mut file: std::fs::File) -> Result<std::process::ExitStatus> {
+        let (reader, writer) = io::pipe()?;
+        self.command.stdin(Stdio::inherit()).stdout(writer.try_clone()?).stderr(writer);
+        let mut child = self.command.spawn().with_context(|| format!("can't start {self}"))?;
+        // The pipe stays open for as long as the command holds its other end.
+        drop(self);
+        for line in io::BufReader::new(reader).split(b'\n') {
+            let line = String::from_utf8_lossy(&line?).into_owned();
+            println!("{line}");
+            writeln!(file, "{line}")?;
+        }
+        Ok(child.wait()?)
     }
 
     /// Runs the command with standard output redirected to `file`. Fails on a non-zero exit status.

@@ -4,12 +4,14 @@
 
 mod acceptance;
 mod bench;
+mod disposable;
 mod earlier_release;
 mod exposure;
 mod idle_host;
 mod large;
 mod page;
 mod quorum_watch;
+mod real_servers;
 mod sizes;
 mod soak;
 mod stop_at_step;
@@ -22,6 +24,7 @@ fn main() -> ExitCode {
     proof::dispatch(&[
         ("acceptance", acceptance::run),
         ("bench", bench::run),
+        ("disposable", disposable::run),
         ("exposure", exposure::run),
         ("large", large::run),
         ("soak", soak::run),

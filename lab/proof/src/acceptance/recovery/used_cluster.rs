@@ -16,6 +16,7 @@ use crate::acceptance::play::Run;
 use crate::acceptance::preparation::recommended_commands::NODE_PACKAGES;
 use crate::acceptance::{Scenario, ceph};
 use crate::lab::{LINKS, Node};
+use crate::real_servers::POWER_ON;
 use crate::wait;
 use cluster::Cluster;
 use comparison::{Announcements, differences};
@@ -281,17 +282,32 @@ impl<'a> Test<'a> {
 
     /// Powers the nodes on after `shutdown`, runs `start`, and returns its preview.
     fn start(&self) -> Result<String> {
-        if self.lab_nodes.is_empty() {
-            println!("  power the nodes on when all of them are off");
-        } else {
+        if !self.lab_nodes.is_empty() {
             disaster_recovery::await_off(self.lab_nodes)?;
             self.lab_nodes.iter().try_for_each(|node| self.cluster.ctx.lab.start(*node))?;
+        } else if POWER_ON.has_command() {
+            self.power_on_real_nodes()?;
+        } else {
+            println!("  power the nodes on when all of them are off");
         }
         let has_booted = "test ! -e /run/same-boot && systemctl is-active pveproxy";
         wait::until_ok("the nodes have booted", || self.cluster.on_all(has_booted))?;
         let preview = succeeded(self.play("start", "start-check", &json!({}), &["--check", "--diff"])?)?;
         succeeded(self.play("start", "start", &json!({}), &[])?)?;
         Ok(preview.output)
+    }
+
+    /// A node stops answering before it is off, so the command is repeated until the node has booted.
+    fn power_on_real_nodes(&self) -> Result<()> {
+        for (index, member) in self.cluster.members.iter().enumerate() {
+            wait::until_ok(&format!("{} is powered on", member.name), || {
+                if self.cluster.sh(index, "true").is_err() {
+                    POWER_ON.perform(&member.name)?;
+                }
+                self.cluster.sh(index, "test ! -e /run/same-boot")
+            })?;
+        }
+        Ok(())
     }
 
     /// Saves the differences, and records those that `preview` does not announce as a problem.
