@@ -9,6 +9,7 @@ mod interrupted;
 mod production;
 mod release_1_1;
 mod release_1_2;
+mod release_1_3;
 mod user_home;
 
 use anyhow::{Result, bail};
@@ -54,6 +55,16 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "upgrade-1-2-unfinished",
         description: "a name change and an address change that 1.2.0 began are finished",
         run: release_1_2::unfinished,
+    },
+    Scenario {
+        name: "upgrade-1-3",
+        description: "the cluster, settings, tokens, journals and plays of a user of 1.3.0 keep working",
+        run: |ctx| production::run(ctx, release_1_3::COMMIT),
+    },
+    Scenario {
+        name: "upgrade-1-3-play",
+        description: "the play of four tasks for 1.3.0 keeps working, and an encrypted token of that release admits its node",
+        run: release_1_3::four_tasks,
     },
     Scenario {
         name: "upgrade-cut-off",

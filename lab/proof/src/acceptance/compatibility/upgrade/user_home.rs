@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-use super::{release_1_1, release_1_2};
+use super::{release_1_1, release_1_2, release_1_3};
 use crate::acceptance::context::ScenarioContext;
 use crate::acceptance::credentials::admin_playbooks::issued_token_id;
 use crate::acceptance::play::{Play, Run};
@@ -39,8 +39,8 @@ impl<'s, 'p> Home<'s, 'p> {
     /// Creates the directory of a user who has installed `release`.
     pub fn new(ctx: &'s ScenarioContext<'p>, release: &str) -> Result<Home<'s, 'p>> {
         let dir = ctx.dir().join("home");
-        // The user of 1.2.0 has kept the files for 1.1.0, and added to them.
-        if release == release_1_2::COMMIT {
+        // The users of later releases have kept the files for 1.1.0, and added to them.
+        if [release_1_2::COMMIT, release_1_3::COMMIT].contains(&release) {
             copy_with_lab_addresses(&ctx.project.path(USERS).join(release_1_1::COMMIT), &dir)?;
         }
         copy_with_lab_addresses(&ctx.project.path(USERS).join(release), &dir)?;
