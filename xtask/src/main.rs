@@ -6,6 +6,7 @@ mod proof;
 mod release;
 mod test;
 mod tidy;
+mod website;
 
 use std::process::ExitCode;
 
@@ -37,6 +38,7 @@ cargo xtask COMMAND
 
   build [--target TRIPLE]   build the static binary `pve`, and check its size and linkage
   docs                      generate the references in docs/, and the roles' READMEs
+  website [--serve]         build the manual as a website in target/website, or serve it while you edit
   stage [--target TRIPLE…]  assemble the collection in target/collections, as it is shipped
   stage --quick | --pip     assemble it with the binaries that the tests use, or those that pip builds
   package                   build the wheel and the Galaxy tarball in target/packages
@@ -69,6 +71,7 @@ fn run(args: &[String]) -> Result<()> {
     match name {
         "build" => build::run(&project, rest),
         "docs" => reference::run(&project, rest),
+        "website" => website::run(&project, rest),
         "stage" => stage::run(&project, rest),
         "package" => package::run(&project, rest),
         "venv" => venv::run(&project, rest),

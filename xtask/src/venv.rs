@@ -43,6 +43,12 @@ pub fn ensure_test_packages(project: &Project) -> Result<()> {
     install(project, "tests-from.txt", &selection)
 }
 
+/// Like [`ensure`], but installs only the packages that build the website.
+pub fn ensure_mkdocs(project: &Project) -> Result<()> {
+    let selection = ["ansible-core", "mkdocs-material", "markdown-it-py", "--constraint"];
+    install(project, "mkdocs-from.txt", &selection)
+}
+
 /// Runs pip with `selection` and the path of the requirements, unless the file `marker` shows that this has been done.
 fn install(project: &Project, marker: &str, selection: &[&str]) -> Result<()> {
     let requirements = fs::read_to_string(project.path(REQUIREMENTS)).context(REQUIREMENTS)?;

@@ -10,7 +10,7 @@ use xtask::cannot_run::CannotRun;
 use super::{collection, packages, sanity};
 use crate::command::Cmd;
 use crate::project::Project;
-use crate::{build, lab_number, package, proof, reference, report, stage, tidy, tool, venv};
+use crate::{build, lab_number, package, proof, reference, report, stage, tidy, tool, venv, website};
 
 /// A queue of tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,6 +121,7 @@ pub const LAYERS: &[Layer] = &[
     cargo("clippy", "no warnings in any target", clippy),
     staged("roles", "role variables, defaults and their declarations", collection::roles),
     staged("lint", "ansible-lint production, yamllint, ruff, mypy", collection::lint),
+    tool("website", "the manual builds as a website, without broken links", website::build).after(&["venv"]),
     staged(
         "shipped",
         "the optimised binaries are static, and they and the tarball are small enough; later tests use them",
@@ -138,6 +139,8 @@ pub const LAYERS: &[Layer] = &[
     staged("galaxy", "the Galaxy importer and installation from the tarball", collection::galaxy),
     staged("wheel", "wheel and tarball, installed and used without Rust", packages::packages),
     staged("browser", "the report in Chromium: escaped, legible and self-contained", report::report),
+    tool("website-browser", "the website's search and diagrams in Chromium", website::test_in_browser)
+        .after(&["venv", "website"]),
     on_nodes("lab", "the lab's own nodes, networks and fault injection", |project| {
         proof::exec(project, &["lab", "selftest"])
     }),
