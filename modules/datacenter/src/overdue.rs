@@ -24,7 +24,7 @@ pub const CHECK: Check = Check::warning(
     "backups-recent",
     "Each guest in an enabled job of C(jobs.cfg) has a backup on the job's storage from the last scheduled run, or \
      from the previous run while a backup is in progress on its node. No job is restricted to the wrong node. Runs \
-     only with the option C(backups), which C(sddc.pve.check) sets.",
+     only with the option C(check_backups), which C(sddc.pve.check) sets.",
     "Read the backup job's task log on the guest's node, and run the job again. If the job is restricted to the wrong \
      node, select all nodes in the job.",
     (),

@@ -24,7 +24,7 @@ pub(crate) const GUESTS_AVAILABLE: &str = "guests-available";
 pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::warning(
         "no-maintenance",
-        "No node is in maintenance, or still waits for its guests. Runs only with the option C(backups), which \
+        "No node is in maintenance, or still waits for its guests. Runs only with the option C(check_backups), which \
          C(sddc.pve.check) sets.",
         "[Return the node to service](maintenance.md#return-the-node-to-service).",
         no_maintenance,
@@ -32,14 +32,14 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::warning(
         GUESTS_AVAILABLE,
         "No replicated guest without HA is on a node that is off, unless that node is in maintenance or is allowed to \
-         be off. Runs only with the option C(backups).",
+         be off. Runs only with the option C(check_backups).",
         "Power the node on, or [start the guest from its replica](zfs.md#a-node-is-lost).",
         guests_available,
     ),
     Check::warning(
         "replication-enabled",
         "No replication job of a guest without HA is disabled. C(ha-guests) covers the other guests. Runs only with \
-         the option C(backups).",
+         the option C(check_backups).",
         "Run `pvesr enable JOB`, unless the copy on the job's target has data that you need. Or delete the job.",
         replication_enabled,
     ),

@@ -18,7 +18,7 @@ pub(super) const CHECK: Check = Check::error(
     "replication-fresh",
     "No enabled replication job is failing, has missed two runs, or still writes to a recovered guest. A first run, a \
      brief outage of the target, and a missing replica are only warnings. Runs only for alerts and with the option \
-     C(backups), which C(sddc.pve.check) sets.",
+     C(check_backups), which C(sddc.pve.check) sets.",
     "Read the job's log in the guest's *Replication* panel, fix the cause, and click *Schedule now*.",
     (),
 );

@@ -15,7 +15,7 @@ use host::{Cmd, Node, RunError};
 pub(super) const CHECK: Check = Check::error(
     "storages-usable",
     "Each storage that is enabled for this node can be activated, and reports its status within 20 seconds. Runs \
-     only for alerts and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is \
+     only for alerts and with the option C(check_storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is \
      an error in a report, and a warning otherwise.",
     "Repair the storage or install its plugin. If the node should not have the storage, restrict it to the other \
      nodes. See [A storage is not usable](troubleshooting.md#a-storage-is-not-usable).",

@@ -16,7 +16,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "zfs-pools",
         "Every ZFS pool and its disks are online, and no spare is in use. The ZFS checks run on nodes that use ZFS, for alerts \
-         and with the option C(storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
+         and with the option C(check_storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
          report, and a warning otherwise.",
         "Reconnect or replace the disk. See [A pool is not healthy](zfs.md#a-pool-is-not-healthy).",
         states,
