@@ -35,13 +35,56 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/as-root
         with:
-          command: cargo xtask release
+          command: cargo xtask release && cargo xtask website
           logs: release
       - uses: actions/upload-artifact@v4
         with:
           name: packages
           path: target/packages/
           if-no-files-found: error
+      - uses: actions/upload-pages-artifact@v3
+        with:
+          path: target/website/
+
+  # The jobs that may write run none of the project's code.
+  publish-packages:
+    needs: [change, release]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+      - shell: bash
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          if [ ! -f "sddc-pve-$version.tar.gz" ]; then
+            echo "the tag $GITHUB_REF_NAME does not match the version of the packages" >&2
+            exit 1
+          fi
+          sha256sum --check SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "$version" \
+            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." \
+            ./*.whl "sddc-pve-$version.tar.gz" SHA256SUMS
+
+  publish-website:
+    needs: publish-packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deployment.outputs.page_url }}
+    steps:
+      - id: deployment
+        uses: actions/deploy-pages@v4
 
   areas:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
