@@ -63,6 +63,7 @@ nav:
           - corosync-links.md
           - change-address-or-name.md
       - Maintain:
+          - check-cluster.md
           - maintenance.md
           - update.md
           - Upgrade Proxmox VE or Ceph: upgrade.md
@@ -73,6 +74,7 @@ nav:
           - reinstate.md
           - Restore the configuration: restore.md
           - leaked-secrets.md
+          - bug-reports.md
       - Automate:
           - modules.md
           - join-tokens.md

@@ -144,10 +144,10 @@ fn node_that_is_off_explains_all_findings_about_it() {
             "  Consequences: ceph-copies, ceph-monitors, ceph-osds, ha-links, ha-manager and 3 more",
         ]
     );
-    let page = include_str!("../../../../docs/troubleshooting.md").replace("node3", "pve3");
+    let page = include_str!("../../../../docs/check-cluster.md").replace("node3", "pve3");
     assert!(
         page.contains(&lines(&causes, 2).join("\n")),
-        "the example in docs/troubleshooting.md differs from the actual output"
+        "the example in docs/check-cluster.md differs from the actual output"
     );
 }
 
