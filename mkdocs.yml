@@ -44,6 +44,13 @@ nav:
       - Apply the whole inventory: deploy.md
       - production-checklist.md
   - Jobs:
+      - Common jobs:
+          - add-node.md
+          - replace-server.md
+          - retire-node.md
+          - replace-disk.md
+          - find-drift.md
+          - dead-node.md
       - Install:
           - On bare metal: install-on-bare-metal.md
           - On Debian: install-on-debian.md

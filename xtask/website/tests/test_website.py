@@ -86,7 +86,8 @@ def test_search_finds_jobs_variables_and_checks(visit, is_served, width):
     for query, expected in [
         ("pve_ha_replication_rate", "variables.html"),
         ("quorum-majority", "checks.html"),
-        ("replace disk", "ceph.html"),
+        ("drift", "find-drift.html"),
+        ("replace disk", "replace-disk.html"),
     ]:
         page.get_by_role("textbox", name="Search").fill("")
         page.get_by_role("textbox", name="Search").press_sequentially(query)

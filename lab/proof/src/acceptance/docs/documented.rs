@@ -191,7 +191,6 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini playbooks/site.yml", "every scenario"),
     ("ansible-playbook -i hosts.ini sddc.pve.deploy --check --diff", "debian"),
     ("ansible-playbook -i hosts.ini sddc.pve.deploy", "debian"),
-    ("ansible-playbook -i hosts.ini sddc.pve.deploy --check -e pve_fail_on_drift=true", "survival"),
     ("ansible-playbook -i hosts.ini sddc.pve.network --check --diff", "network"),
     ("ansible-playbook -i hosts.ini sddc.pve.network", "network"),
     ("ansible-playbook -i hosts.ini sddc.pve.access", "day-after"),
@@ -202,7 +201,6 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
         "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e pve_ignore_checks=ceph-services",
         "ceph-leaves",
     ),
-    ("ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e pve_leave_migrate=true", "retire"),
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1", "provision"),
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1,node2,node3", "provision"),
 ];
@@ -475,6 +473,7 @@ mod tests {
     use xtask::newcomer::commands;
 
     use super::*;
+    use crate::acceptance::docs::procedure;
 
     fn root() -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -493,7 +492,9 @@ mod tests {
             .flatten()
             .map(|entry| entry.command.to_owned());
         let covered = covered.chain(RUN_BY_OTHER_SCENARIOS.iter().map(|(command, _)| (*command).to_owned()));
-        let covered: BTreeSet<String> = covered.collect();
+        let followed = procedure::PAGES.map(|page| procedure::read(&root(), page).unwrap());
+        let followed = followed.into_iter().flatten().map(|step| step.command);
+        let covered: BTreeSet<String> = covered.chain(followed).collect();
         let missing: Vec<_> = documented.difference(&covered).collect();
         assert!(missing.is_empty(), "no scenario runs these documented commands: {missing:#?}");
         let undocumented: Vec<_> = covered.difference(&documented).collect();

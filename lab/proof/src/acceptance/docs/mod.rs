@@ -1,6 +1,7 @@
 //! Scenarios of one area: the commands in the documentation.
 
 pub(crate) mod documented;
+pub(crate) mod procedure;
 pub(crate) mod runbooks;
 pub(crate) mod tutorial;
 

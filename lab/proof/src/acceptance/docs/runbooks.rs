@@ -1,6 +1,6 @@
 //! Follows the procedures of the manual that consist of more than a playbook: the README's inventory, the nightly
-//! backup, the replacement of the corosync key, and the shutdown from a UPS. The files and commands come from the pages.
-//! The controller is a lab node, because the backup needs its systemd.
+//! backup and search for drift, the replacement of the corosync key, and the shutdown from a UPS. The files and commands
+//! come from the pages. The controller is a lab node, because the timers need its systemd.
 
 use std::fs;
 use std::path::Path;
@@ -13,6 +13,7 @@ use xtask::newcomer::{inventories, readme_commands, section};
 use crate::acceptance::Scenario;
 use crate::acceptance::backup::disaster_recovery::{await_off, start_guest};
 use crate::acceptance::context::{ScenarioContext, ensure_eq};
+use crate::acceptance::docs::procedure::FIND_DRIFT;
 use crate::acceptance::docs::tutorial::Block;
 use crate::acceptance::ha::{DEFINE_STORAGES, INSTALL_SENDMAIL_STUB};
 use crate::lab::{LINKS, Node};
@@ -20,7 +21,7 @@ use crate::wait;
 
 pub(crate) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "runbooks",
-    description: "the README's inventory, the backup timer, the replacement of the corosync key and \
+    description: "the README's inventory, the timers for backups and drift, the replacement of the corosync key and \
          the shutdown by NUT work as written",
     run: follow_all,
 }];
@@ -62,6 +63,7 @@ fn follow_all(ctx: &ScenarioContext<'_>) -> Result<()> {
     let site = Site { ctx, members: &nodes[..3], controller: nodes[3] };
     site.form_cluster().context("the README")?;
     site.back_up_nightly().context("the nightly backup")?;
+    site.find_drift_nightly().context("the nightly search for drift")?;
     site.replace_corosync_key().context("the replacement of the corosync key")?;
     site.shut_down_on_battery().context("the shutdown from a UPS")?;
     ctx.lab.down(false)
@@ -107,6 +109,16 @@ impl Site<'_, '_> {
             "the timer is not due: {timers}"
         );
         Ok(())
+    }
+
+    fn find_drift_nightly(&self) -> Result<()> {
+        let root = Shell::Root(self.controller);
+        self.follow(root, &self.section(FIND_DRIFT, "2. Schedule the comparison")?)?;
+        self.run(root, "systemctl list-timers --no-legend cluster-drift.timer | grep 04:30:00")?;
+        self.write(Shell::Admin, "group_vars/all/drift.yml", "pve_votes: 2\n")?;
+        self.run(root, "! systemctl start cluster-drift.service").context("drift does not fail the unit")?;
+        self.ctx.wait_until(self.controller, "journalctl -u cluster-drift | grep pve_votes=2")?;
+        self.run(Shell::Admin, "rm group_vars/all/drift.yml").map(drop)
     }
 
     fn replace_corosync_key(&self) -> Result<()> {

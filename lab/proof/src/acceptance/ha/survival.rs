@@ -1,5 +1,6 @@
 //! Takes a pair with a quorum device and HA through the replacement of a server, with only the inventory and playbooks.
-//! After each step a node loses power, and the outcome must be what the forecast said.
+//! The commands come from the procedures in the manual. After each step a node loses power, and the outcome must be
+//! what the forecast said.
 
 mod outcome;
 mod servers;
@@ -11,6 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use crate::acceptance::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_failed, ensure_refused};
+use crate::acceptance::docs::procedure::{self, ADD_NODE, FIND_DRIFT, RETIRE_NODE, Step};
 use crate::acceptance::maintenance::update;
 use crate::acceptance::play::{Play, Run};
 use crate::acceptance::recovery::used_cluster::cluster::Cluster;
@@ -42,7 +44,6 @@ const SECOND: usize = 1;
 const THIRD: usize = 2;
 const QNETD: usize = 3;
 const HA_GUESTS: [&str; 2] = ["ct:100", "ct:101"];
-const DRIFT_ARGS: [&str; 3] = ["--check", "-e", "pve_fail_on_drift=true"];
 
 const CREATE_EMULATED_GUESTS: &str = r#"
     for id in 100 101 102; do
@@ -144,12 +145,14 @@ impl<'a> Story<'a> {
     }
 
     fn drift(&self) -> Result<()> {
-        ensure_refused(&self.deploy("real", &DRIFT_ARGS[1..])?.run()?, &["Add --check"])?;
-        let run = self.deploy("none", &DRIFT_ARGS)?.succeed()?;
+        let [compare] = self.procedure(FIND_DRIFT)?;
+        ensure_refused(&self.deploy("real", &["-e", "pve_fail_on_drift=true"])?.run()?, &["Add --check"])?;
+        let run = self.documented("none", &compare)?.succeed()?;
         ensure_shows(&run, &["cluster: story\"", "check mode found nothing to change"])?;
         self.cluster.sh(SECOND, "ha-manager remove ct:101")?;
         let bridge = json!({"pve_networks": [{"name": "vmbr7", "ports": []}], "pve_votes": 2}).to_string();
-        let run = self.deploy("found", &DRIFT_ARGS)?.args(["-e", &bridge]).run()?;
+        let run = self.documented("found", &compare)?.args(["-e", &bridge]).run()?;
+        ensure_shows(&run, &compare.shown)?;
         ensure_failed(&run, &["the cluster differs from the inventory"])?;
         let list = run.output.split_once("Differences from the inventory:").context("no list is shown")?.1;
         for text in ["sddc.pve.ha: ", "ct:101", "pve_votes=2", "run sddc.pve.network"] {
@@ -162,9 +165,10 @@ impl<'a> Story<'a> {
         self.members.push(THIRD);
         let run = self.deploy("armed", &["-e", "pve_ha_disarm=false"])?.run()?;
         ensure_refused(&run, &["no node was added", "-e pve_ha_disarm=true"])?;
-        let preview = self.deploy("preview", &["--check"])?.succeed()?;
-        ensure_shows(&preview, &["would join", "quorum device: not needed"])?;
-        self.deploy("deploy", &[])?.succeed().map(drop)
+        let [preview, deploy, check] = self.procedure(ADD_NODE)?;
+        ensure_shows(&self.follow("preview", &preview)?, &["would join", "quorum device: not needed"])?;
+        self.follow("deploy", &deploy)?;
+        self.follow("check", &check).map(drop)
     }
 
     /// Installs a package that needs a reboot. Its repository replaces the others for the duration of the step.
@@ -176,12 +180,15 @@ impl<'a> Story<'a> {
     }
 
     fn retire(&mut self) -> Result<()> {
-        let node = format!("pve_remove={}", self.name(FIRST));
-        self.play("remove", "remove", &["-e", &node, "-e", "pve_leave_migrate=true"])?.succeed()?;
+        let [preview, remove, deploy, check] = self.procedure(RETIRE_NODE)?;
+        self.follow("remove-preview", &preview)?;
+        self.follow("remove", &remove)?;
         self.members.retain(|index| *index != FIRST);
         // Only /etc/hosts and the firewall rules still have the node, until `site` runs with the new inventory.
         let preview = self.deploy("preview", &["--check"])?.succeed()?;
-        ensure_shows(&preview, &["Planned: by sddc.pve.site\n"])
+        ensure_shows(&preview, &["Planned: by sddc.pve.site\n"])?;
+        self.follow("deploy", &deploy)?;
+        self.follow("check", &check).map(drop)
     }
 
     fn replace(&mut self) -> Result<()> {
@@ -194,7 +201,8 @@ impl<'a> Story<'a> {
             self.cluster.sh(FIRST, ha::INSTALL_SENDMAIL_STUB)?;
         }
         self.members.insert(0, FIRST);
-        self.deploy("deploy", &[])?.succeed().map(drop)
+        let [_, deploy, _] = self.procedure(ADD_NODE)?;
+        self.follow("deploy", &deploy).map(drop)
     }
 
     /// Cuts the power of the node that runs the first HA guest, and compares what happens with the forecast.
@@ -264,6 +272,21 @@ impl<'a> Story<'a> {
         Ok(serde_json::from_str(&fs::read_to_string(path("json"))?)?)
     }
 
+    fn procedure<const COUNT: usize>(&self, page: &str) -> Result<[Step; COUNT]> {
+        procedure::steps(self.cluster.ctx.project.root(), page)
+    }
+
+    /// Runs a step of a procedure, which must succeed and print what its page shows.
+    fn follow(&self, label: &str, step: &Step) -> Result<Run> {
+        let run = self.documented(label, step)?.succeed()?;
+        ensure_shows(&run, &step.shown)?;
+        Ok(run)
+    }
+
+    fn documented(&self, label: &str, step: &Step) -> Result<Play<'a>> {
+        Ok(self.play(step.playbook(), label, &[])?.args(step.args("node1", self.name(FIRST))))
+    }
+
     fn deploy(&self, label: &str, args: &[&str]) -> Result<Play<'a>> {
         self.play("deploy", label, args)
     }
@@ -298,8 +321,9 @@ impl<'a> Story<'a> {
     }
 }
 
-fn ensure_shows(run: &Run, texts: &[&str]) -> Result<()> {
-    let missing: Vec<&&str> = texts.iter().filter(|text| !run.output.contains(**text)).collect();
+fn ensure_shows(run: &Run, texts: &[impl AsRef<str>]) -> Result<()> {
+    let missing: Vec<&str> =
+        texts.iter().map(AsRef::as_ref).filter(|text| !run.output.contains(text)).collect();
     ensure!(missing.is_empty(), "the output lacks {missing:?}");
     Ok(())
 }

@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 
 use crate::acceptance::Scenario;
 use crate::acceptance::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_failed};
+use crate::acceptance::docs::procedure::{self, DEAD_NODE, Step};
 use crate::lab::Node;
 
 pub(crate) const SCENARIOS: &[Scenario] = &[Scenario {
@@ -44,12 +45,17 @@ pub(crate) fn lose_replicated_guest(ctx: &ScenarioContext<'_>, nodes: &[Node]) -
 }
 
 fn failover(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let [check, reinstate, remove_and_start] = procedure::steps(ctx.project.root(), DEAD_NODE)?;
+    let follow = |step: &Step, label| {
+        ctx.play(&format!("{}.yml", step.playbook()), label).args(step.args("node3", "pve3"))
+    };
     let nodes = ctx.formed(3)?;
     lose_replicated_guest(ctx, &nodes)?;
+    ensure_failed(&follow(&check, "check").run()?, &["[node-off]"])?;
     ctx.lab.reinstall(nodes[2])?;
     replay_datasets(ctx, nodes[2], "healthy", RECORDED_RUN)?;
     let reinstate =
-        |label| ctx.play("reinstate.yml", label).args(QUICK_ARGS).args(["-e", "pve_reinstate=pve3"]);
+        |label| ctx.play("reinstate.yml", label).args(QUICK_ARGS).args(reinstate.args("node3", "pve3"));
     let advice = reinstate("reinstate").succeed()?.output;
     ensure!(advice.contains(NEWEST_REPLICA) && advice.contains("-e pve_failover_guests=101"), "{advice}");
     reinstate("reinstate-start").args(["-e", "pve_failover_guests=101"]).succeed()?;
@@ -59,10 +65,10 @@ fn failover(ctx: &ScenarioContext<'_>) -> Result<()> {
     let remove = |label| ctx.play("remove.yml", label).args(["-e", "pve_remove=pve3"]);
     let before = ctx.baseline(&nodes[..2])?;
     ensure_failed(&remove("refused").run()?, &[NEWEST_REPLICA, "pve_failover_guests"])?;
-    remove("preview").args(["-e", "pve_failover_guests=101", "--check"]).succeed()?;
+    follow(&remove_and_start, "preview").args(["--check"]).succeed()?;
     ctx.ensure_unchanged(&before)?;
     replay_datasets(ctx, nodes[0], "replica", RECORDED_RUN)?;
-    let doubtful = remove("doubtful").args(["-e", "pve_failover_guests=101"]).run()?;
+    let doubtful = follow(&remove_and_start, "doubtful").run()?;
     ensure_failed(&doubtful, &["may belong to an earlier guest", "101@pve1"])?;
     remove("remove").args(["-e", "pve_failover_guests=101@pve1"]).succeed()?;
     let leftovers =
