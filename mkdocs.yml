@@ -103,6 +103,7 @@ nav:
   - Reference:
       - variables.md
       - checks.md
+      - alerts.md
       - module-reference.md
       - controller.md
       - Ports, files and secrets: security.md

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-use super::GENERATED_NOTICE;
+use super::{GENERATED_NOTICE, variables};
 
 /// Each guide in `docs/`, with the roles that it describes.
 const GUIDES: [(&str, &str); 25] = [
@@ -43,8 +43,9 @@ pub(super) fn guide(role: &str) -> Result<&'static str> {
 pub(super) fn readme(role: &str, summary: &str) -> Result<(String, String)> {
     let text = format!(
         "{GENERATED_NOTICE}# sddc.pve.{role}\n\n{summary}. See the [guide](../../../docs/{}) and the \
-         [variables](../../../docs/variables.md#{role}).\n",
-        guide(role)?
+         [variables](../../../docs/variables.md#{}).\n",
+        guide(role)?,
+        variables::section_of(role)?
     );
     Ok((format!("collection/roles/{role}/README.md"), text))
 }

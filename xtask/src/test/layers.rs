@@ -101,7 +101,7 @@ pub const LAYERS: &[Layer] = &[
     tool("action", "the plugins", collection::action).after(&["build", "ansible"]).by_default(),
     tool(
         "reference",
-        "the module, variable and check references are up to date",
+        "the module, variable, check and alert references are up to date",
         reference::check_up_to_date,
     )
     .after(&["build", "ansible"])

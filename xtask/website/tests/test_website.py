@@ -86,6 +86,7 @@ def test_search_finds_jobs_variables_and_checks(visit, is_served, width):
     for query, expected in [
         ("pve_ha_replication_rate", "variables.html"),
         ("quorum-majority", "checks.html"),
+        ("PveBondDegraded", "alerts.html"),
         ("drift", "find-drift.html"),
         ("replace disk", "replace-disk.html"),
     ]:

@@ -52,8 +52,8 @@ argument_specs:
         default: []
         description: >-
           Nodes to remove from Ceph, as a list or separated by commas. Other nodes first take over their monitors, managers and metadata
-          servers. Then their data is moved and their OSDs are destroyed. Afterwards remove their disks from O(pve_ceph_osds), otherwise the
-          next run uses them again. You can also specify individual OSDs, such as V(osd.3), and nodes that are no longer in the cluster.
+          servers. Then their data is moved and B(their OSDs are destroyed). Afterwards remove their disks from O(pve_ceph_osds), otherwise
+          the next run uses them again. You can also specify individual OSDs, such as V(osd.3), and nodes that are no longer in the cluster.
       pve_ceph_replace:
         type: raw
         default: []

@@ -24,6 +24,7 @@ argument_specs:
         choices: [brokered, ticket, token, ssh, auto, api, expect]
         default: brokered
         description:
+          - How a node obtains the cluster's key and configuration. Only V(api) and V(expect) need a password.
           - V(brokered) requires no password and no connection between the nodes other than corosync. A member admits the node and encrypts
             the cluster's key for it. The play only transports the encrypted data.
           - V(ticket) joins through the member's API with a ticket that root creates on the member and that is encrypted for the joining

@@ -12,8 +12,8 @@ argument_specs:
         choices: [diagnose, apply, tell]
         default: diagnose
         description:
-          - V(diagnose) only shows the problems and their remedies. V(tell) is its former name.
-          - V(apply) applies the remedies that are safe. It resumes or rolls back interrupted operations, copies the cluster's corosync.conf
+          - V(diagnose), formerly V(tell), only shows the problems and their remedies. V(apply) also applies the remedies that are safe.
+          - V(apply) resumes or rolls back interrupted operations, copies the cluster's corosync.conf
             to nodes that have an older one, reloads the corosync configuration, starts services, removes nodes that never came up and whose
             corosync is stopped, removes duplicate node IDs left in corosync.conf by failed joins, and creates missing certificates.
       pve_gone:
