@@ -83,6 +83,7 @@ nav:
           - leaked-secrets.md
           - bug-reports.md
       - Automate:
+          - awx.md
           - modules.md
           - join-tokens.md
           - lab.md

@@ -151,6 +151,14 @@ pub fn section<'p>(page: &'p str, heading: &str) -> Result<&'p str> {
     Ok(text)
 }
 
+/// Returns the code block of a page whose first line is a comment with the file's name.
+pub fn file<'p>(page: &'p str, name: &str) -> Result<&'p str> {
+    let mut blocks = page.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1));
+    blocks
+        .find(|text| text.starts_with(&format!("# {name}\n")))
+        .with_context(|| format!("the page does not show {name}"))
+}
+
 /// Returns the code blocks of a page that are INI inventories.
 pub fn inventories(page: &str) -> Vec<String> {
     let blocks = page.split("\n```ini\n").skip(1).filter_map(|rest| rest.split("\n```").next());

@@ -107,6 +107,7 @@ fn lookup(state: &State<'_, '_>, name: &str, terms: Rest<Value>) -> Result {
     let variable = |name| state.lookup(name).unwrap_or_default();
     match (name, terms.first().and_then(Value::as_str)) {
         ("ansible.builtin.env", Some("PWD")) => Ok(WORKING_DIRECTORY.into()),
+        ("ansible.builtin.env", Some("AWX_ISOLATED_DATA_DIR")) => Ok("".into()),
         ("ansible.builtin.config", Some("ssh_common_args")) => Ok("".into()),
         ("sddc.pve.copyable", _) if terms.len() == 1 => Ok(terms[0].clone()),
         ("ansible.builtin.password", Some("/dev/null")) => {

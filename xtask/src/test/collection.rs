@@ -196,20 +196,13 @@ fn run_galaxy_importer(project: &Project, work_dir: &Path, tarball: &Path) -> Re
     Ok(())
 }
 
-/// Checks that ansible-builder includes the tarball and the collection's declared dependencies in an execution
-/// environment.
+/// Checks that ansible-builder includes the tarball and the collection's declared dependencies in the manual's
+/// execution environment.
 fn execution_environment(project: &Project, work_dir: &Path, tarball: &Path) -> Result<()> {
     let definition = work_dir.join("execution-environment.yml");
-    let document = serde_json::json!({
-        "version": 3,
-        "images": { "base_image": { "name": "docker.io/library/debian:trixie" } },
-        "dependencies": {
-            "ansible_core": { "package_pip": "ansible-core" },
-            "ansible_runner": { "package_pip": "ansible-runner" },
-            "galaxy": { "collections": [{ "name": tarball.display().to_string(), "type": "file" }] },
-        },
-    });
-    fs::write(&definition, document.to_string())?;
+    let page = fs::read_to_string(project.path("docs/awx.md")).context("docs/awx.md")?;
+    fs::write(&definition, crate::newcomer::file(&page, "execution-environment.yml")?)?;
+    fs::copy(tarball, work_dir.join(tarball.file_name().unwrap_or_default()))?;
     let context = work_dir.join("context");
     program(project, "ansible-builder")
         .args(["create", "--verbosity", "2", "--file"])

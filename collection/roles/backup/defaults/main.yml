@@ -1,3 +1,4 @@
 ---
 pve_archive_dir: "."
+pve_archive_temporary: false
 pve_audit: required

@@ -16,4 +16,10 @@ argument_specs:
         type: str
         default: "."
         description: Directory on the controller to which the archive is written. Earlier archives are never removed.
+      pve_archive_temporary:
+        type: bool
+        default: false
+        description: >-
+          Whether the archive may be written to a directory that is discarded with the job's container in AWX or ansible-runner. Set it if
+          your own playbook copies the archive elsewhere.
       pve_audit: {declared_in: cluster}

@@ -31,6 +31,13 @@
   run_once: true
   any_errors_fatal: true
 
+# ansible-runner mounts a job's directory at /runner in the container.
+- name: Check that the archive will outlive the job's container
+  ansible.builtin.include_tasks: container.yml
+  when:
+    - awx_job_id is defined or lookup('ansible.builtin.env', 'AWX_ISOLATED_DATA_DIR')[:8] == '/runner/'
+    - not pve_archive_temporary | bool
+
 - name: Gather node facts
   ansible.builtin.include_role:
     name: sddc.pve.inventory

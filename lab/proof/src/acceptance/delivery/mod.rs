@@ -3,6 +3,7 @@
 
 pub(crate) mod arm_controller;
 pub(crate) mod controllers;
+mod execution_environment;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value, json};
@@ -29,6 +30,11 @@ const SCENARIOS: &[Scenario] = &[
         name: "runner",
         description: "site.yml runs under ansible-runner: transmit, worker, process",
         run: controllers::runner,
+    },
+    Scenario {
+        name: "execution-environment",
+        description: "the documented image forms a cluster, and backup.yml refuses a directory that the job discards",
+        run: execution_environment::run,
     },
     Scenario {
         name: "newer-cores",
