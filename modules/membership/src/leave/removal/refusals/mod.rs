@@ -220,8 +220,9 @@ fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
     } else {
         format!(
             "node \"{name}\" has guests ({blocking_guests}): bring it online and migrate them\n  only if it is powered \
-         off, move their configuration from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is \
-         kept): set pve_leave_guests={all_guests} (module option \"guests\")"
+         off, start replicated guests with pve_failover_guests, which checks their replicas, and move the \
+         configuration of the others from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is kept): set \
+         pve_leave_guests={all_guests} (module option \"guests\")"
         )
     };
     refusal("guests", text)
@@ -385,11 +386,16 @@ fn check_ha_resources(facts: &Facts, request: &Request) -> Option<Finding> {
         );
         return refusal("ha-resources", text);
     }
+    let disabled = if may_be_running(facts, request) {
+        ""
+    } else {
+        "\n  HA does not recover a disabled resource: if it is replicated, add its ID to pve_failover_guests"
+    };
     refusal(
         "ha-resources",
         format!(
             "HA has placed {resources} on node \"{name}\", and they may still be running there: wait until they are \
-             recovered on other nodes, migrate them, or remove them with ha-manager",
+             recovered on other nodes, migrate them, or remove them with ha-manager{disabled}",
             name = request.name,
             resources = facts.ha_resources.join(", ")
         ),

@@ -176,6 +176,18 @@ fn guests_that_ha_or_a_failover_moves_are_not_offered_for_discarding() {
 }
 
 #[test]
+fn the_replicated_guests_of_a_lost_node_are_referred_to_the_failover() {
+    let mut facts = Facts { guests: vec![104, 105], ha_resources: vec!["ct:104".into()], ..facts() };
+    let name_the_failover = |facts: &Facts| {
+        [check_guests(facts, &request()), check_ha_resources(facts, &request())]
+            .map(|finding| finding.unwrap().finding.contains("pve_failover_guests"))
+    };
+    assert_eq!(name_the_failover(&facts), [true, true]);
+    facts.responding_addresses = vec!["10.88.0.14 port 22".into()];
+    assert_eq!(name_the_failover(&facts), [false, false]);
+}
+
+#[test]
 fn the_guests_of_a_running_node_are_not_given_a_second_owner() {
     type Change = fn(&mut Facts, &mut Request);
     let signs_of_life: [Change; 5] = [
@@ -197,7 +209,7 @@ fn the_guests_of_a_running_node_are_not_given_a_second_owner() {
         assert!(text.contains("keeps its own copy") && !text.contains("/etc/pve/nodes"), "{text}");
     }
     let text = check_guests(&Facts { guests: vec![103], ..facts() }, &request()).unwrap().finding;
-    assert!(text.contains("only if it is powered off, move their configuration"), "{text}");
+    assert!(text.contains("move the configuration of the others"), "{text}");
 }
 
 #[test]
