@@ -167,7 +167,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
     Check::error(
         "views-agree",
         "All views show the same configuration, members, addresses, CA, certificates and contents of \
-         C(/etc/pve). Guest and HA files are excluded because they can change at any time.",
+         C(/etc/pve). Guest, HA and replication files are excluded because they can change at any time.",
         "Restart `pve-cluster` on the node that is out of date.",
         agreement::views_agree,
     ),

@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 /// Files in pmxcfs that are excluded from the comparison because they change automatically or are specific to a node. A
-/// login with a second factor writes `tfa.cfg`, and the ticket keys are rotated daily.
-const VOLATILE_FILES: [&str; 8] = [
+/// login with a second factor writes `tfa.cfg`, the ticket keys are rotated daily, and the migration of a replicated
+/// guest reverses its job.
+const VOLATILE_FILES: [&str; 9] = [
     "lrm_status",
     "manager_status",
     "crm_commands",
@@ -24,6 +25,7 @@ const VOLATILE_FILES: [&str; 8] = [
     "authkey.pub",
     "authkey.pub.old",
     "authkey.key",
+    "replication.cfg",
 ];
 
 /// The number of nonces that a node keeps in its nonce file. Releases up to 1.2.0 accept only their own nonce.
@@ -251,6 +253,7 @@ mod tests {
         fake.write("/etc/pve/nodes/pve1/lrm_status.tmp.1234", "{");
         fake.write("/etc/pve/nodes/pve1/lxc/101.conf", "lock: backup");
         fake.write("/etc/pve/ha/resources.cfg", "ct: 101");
+        fake.write("/etc/pve/replication.cfg", "local: 101-0");
         fake.write("/etc/pve/priv/sddc-pve/ha-disarmed", "");
         assert_eq!(pve_digest(&fake.node()).unwrap(), original_digest);
         fake.write("/etc/pve/nodes/pve1/lrm_status.old", "{}");
