@@ -53,15 +53,20 @@ fn fail_over(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> W
 
     let planner = Planner { node, lost_nodes: &lost_nodes, is_removal: args.during == Some(During::Remove) };
     let mut failovers = Vec::new();
+    let mut refusals = Vec::new();
     for request in &requests {
         match stranded.iter().find(|stranded| stranded.guest.vmid == request.vmid) {
             Some(Stranded { is_intact: true, lost, .. }) => steps.warnings.push(format!(
                 "guest {} stays on {lost}, because no replica is newer than its disks there",
                 request.vmid
             )),
-            stranded => failovers.push(planner.plan(request, stranded).context("nothing was changed")?),
+            stranded => match planner.plan(request, stranded) {
+                Ok(failover) => failovers.push(failover),
+                Err(error) => refusals.push(format!("{error:#}")),
+            },
         }
     }
+    ensure!(refusals.is_empty(), "nothing was changed: {}", refusals.join("\n"));
     // The preview of a reinstatement runs before the nodes have joined.
     if !(check_mode && args.during == Some(During::Reinstate)) {
         ensure_stopped(node, args, &conf, &membership, &failovers).context("nothing was changed")?;

@@ -84,6 +84,15 @@ fn a_guest_starts_on_the_node_with_the_newest_replica_only_on_request() {
 }
 
 #[test]
+fn every_refused_guest_is_named_in_one_run() {
+    let fake = cluster("replica", "replica");
+    let before = state(&fake);
+    let message = call(&fake, json!({"guests": [777, 100, 888]}), false)["msg"].to_string();
+    assert!(message.contains("777") && message.contains("888"), "{message}");
+    assert_unchanged(&fake, &before);
+}
+
+#[test]
 fn a_guest_that_has_moved_but_not_started_is_started_by_the_next_run() {
     let fake = cluster("replica", "replica");
     fake.machine().put_guest(100, "qemu", "pve2", CONFIG);
