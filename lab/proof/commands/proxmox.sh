@@ -42,6 +42,7 @@ printf 'local: 901-0\n\ttarget pve2\n\tdisable\n' >/etc/pve/replication.cfg
 typed 'pvesr create-local-job {} {}' {}=901-1 {}='absent 2>&1 | cat'; says "Target 'absent' does not exist"
 typed 'pvesr enable {}' {}=901-0; [ "$(grep -c 'disable' /etc/pve/replication.cfg)" = 0 ]
 typed 'pvesr disable {}' {}=901-0; grep -q disable /etc/pve/replication.cfg
+typed 'pvesr schedule-now {}' {}=901-0
 typed 'pvesr delete {}' {}=901-0; grep -q remove_job /etc/pve/replication.cfg
 : >/etc/pve/replication.cfg
 mkdir -p /etc/pve/nodes/other/lxc

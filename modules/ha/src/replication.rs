@@ -214,7 +214,7 @@ impl Planner<'_> {
     fn replicate_template(&mut self, vmid: u32, target: &str) -> String {
         let find = |jobs: &[Job]| jobs.iter().find(|job| job.vmid == vmid && job.target == target).cloned();
         if let Some(job) = find(&self.jobs) {
-            return format!("let job {} replicate the template", job.id);
+            return format!("run \"pvesr schedule-now {}\" on the template's node", job.id);
         }
         let job = find(&self.advised_jobs).unwrap_or_else(|| Job {
             id: self.unused_id(vmid),

@@ -179,6 +179,9 @@ fn a_linked_clone_is_refused_with_a_job_for_its_template_to_each_target() {
     for command in ["pvesr create-local-job 900-0 pve2", "pvesr create-local-job 900-1 pve3"] {
         assert!(message.contains(command), "{message}");
     }
+    fake.write(JOBS, "local: 900-0\n\ttarget pve2\n");
+    let message = replicate(&fake, json!({}), true)["msg"].to_string();
+    assert!(message.contains("pvesr schedule-now 900-0"), "{message}");
 }
 
 #[test]
