@@ -142,15 +142,24 @@ pub fn for_source_install(project: &Project) -> Result<(Vec<Binary>, PathBuf)> {
     Ok((binaries.collect::<Result<_>>()?, output_dir.join(DOCS_PROGRAM)))
 }
 
-/// Builds only the `pve` binary in a checkout of an earlier release, and the `docs` example if the release generates
-/// its module documentation.
-pub fn for_earlier_release(project: &Project) -> Result<Binary> {
+/// Builds only the `pve` binary in a checkout of an earlier release, and the program that generates its module
+/// documentation, if it has one. Returns the binary and the path of that program.
+pub fn for_earlier_release(project: &Project) -> Result<(Binary, PathBuf)> {
     let program = NODE_PROGRAM;
     let settings = ["profile.dev.strip=true", "profile.dev.debug=false", "profile.dev.incremental=false"];
     let settings = settings.into_iter().flat_map(|setting| ["--config", setting]);
-    let example = (!project.path("collection/plugins/modules").exists()).then_some("--example=docs");
-    dev_cargo(project, "build")?.args(["--bin", program]).args(example).args(settings).run()?;
-    inspect_binary(program, dev_binary(project, program)?)
+    // Up to 1.2.0, that program was an example.
+    let (docs_target, docs_program) = if project.path("modules/programs/docs").exists() {
+        (["--bin", DOCS_PROGRAM], DOCS_PROGRAM)
+    } else {
+        (["--example", "docs"], "examples/docs")
+    };
+    let mut build = dev_cargo(project, "build")?.args(["--bin", program]).args(settings);
+    if !project.path("collection/plugins/modules").exists() {
+        build = build.args(docs_target);
+    }
+    build.run()?;
+    Ok((inspect_binary(program, dev_binary(project, program)?)?, dev_binary(project, docs_program)?))
 }
 
 /// Builds one of the workspace's examples, and returns its path.

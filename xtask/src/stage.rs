@@ -88,8 +88,8 @@ pub fn stage(project: &Project, targets: &[Option<&str>]) -> Result<()> {
 
 /// Stages the checkout of an earlier release, with only the `pve` binary and without the list of licences.
 pub fn earlier_release(project: &Project) -> Result<()> {
-    let binary = build::for_earlier_release(project)?;
-    install(project, collection_tree(project, vec![binary], || build::dev_binary(project, "examples/docs"))?)
+    let (binary, docs_program) = build::for_earlier_release(project)?;
+    install(project, collection_tree(project, vec![binary], || Ok(docs_program))?)
 }
 
 /// Assembles the collection of a checkout with the given binaries.
