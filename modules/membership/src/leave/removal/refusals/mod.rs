@@ -219,10 +219,9 @@ fn check_guests(facts: &Facts, request: &Request) -> Option<Finding> {
         )
     } else {
         format!(
-            "node \"{name}\" has guests ({blocking_guests}): bring it online and migrate them\n  only if it is powered \
-         off, start replicated guests with pve_failover_guests, which checks their replicas, and move the \
-         configuration of the others from /etc/pve/nodes/{name} to another node\n  or discard them (a copy is kept): set \
-         pve_leave_guests={all_guests} (module option \"guests\")"
+            "node \"{name}\" has guests ({blocking_guests}): bring it online and migrate them. Only if it is powered \
+         off, use pve_failover_guests for replicated ones, and move the others to another node in /etc/pve/nodes\n  or \
+         discard them (a copy is kept): set pve_leave_guests={all_guests} (module option \"guests\")"
         )
     };
     refusal("guests", text)

@@ -209,7 +209,7 @@ fn the_guests_of_a_running_node_are_not_given_a_second_owner() {
         assert!(text.contains("keeps its own copy") && !text.contains("/etc/pve/nodes"), "{text}");
     }
     let text = check_guests(&Facts { guests: vec![103], ..facts() }, &request()).unwrap().finding;
-    assert!(text.contains("move the configuration of the others"), "{text}");
+    assert!(text.contains("Only if it is powered off") && text.contains("/etc/pve/nodes"), "{text}");
 }
 
 #[test]
