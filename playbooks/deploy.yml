@@ -80,7 +80,7 @@
 
 - name: Set up ZFS
   ansible.builtin.import_playbook: zfs.yml
-  when: __pve_zfs_wanted and __pve_has_cluster
+  when: (__pve_zfs_wanted or pve_zfs_replace | default('') | length > 0) and __pve_has_cluster
 
 - name: Set up high availability
   ansible.builtin.import_playbook: ha.yml

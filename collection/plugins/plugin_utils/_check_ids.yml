@@ -106,6 +106,7 @@ Cluster health:
   zfs-errors: true
   zfs-resilver: true
   zfs-space: true
+  zfs-boot: true
   storages-usable: true
   ceph-monitors: true
   ceph-osds: true

@@ -103,7 +103,10 @@ fn run_scenario(project: &Project, name: &'static str, variable: &str, ssh_args:
     let start = Instant::now();
     let run = || -> Result<_> {
         let log = File::create(project.target().join(format!("disposable/{name}.log")))?;
-        Cmd::new(env::current_exe()?).args(["acceptance", name]).env(variable, ssh_args).tee(log)
+        // A selection that is left in the environment would make a part of the scenario count as the whole.
+        let scenario =
+            Cmd::new(env::current_exe()?).env_remove("SDDC_PVE_STEPS").env_remove("SDDC_PVE_PLAYBOOKS");
+        scenario.args(["acceptance", name]).env(variable, ssh_args).tee(log)
     };
     match run() {
         Ok(status) if status.success() => Outcome::passed(name, start.elapsed()),

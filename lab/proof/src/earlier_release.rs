@@ -12,6 +12,9 @@ use xtask::package::Packages;
 use xtask::project::Project;
 use xtask::{stage, tree, venv};
 
+/// The commit of release 1.3.0.
+pub const RELEASE_1_3: &str = "8cd0e11e";
+
 /// Builds the collection of another commit and returns its collections path. The binary behaves like the released one
 /// but takes a fraction of the time to build.
 pub fn collections(project: &Project, commit: &str) -> Result<PathBuf> {

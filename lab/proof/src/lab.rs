@@ -22,7 +22,7 @@ pub use impairments::NetworkImpairments;
 pub use lab_nodes::engine::exec;
 pub use lab_nodes::layout::{CLUSTER, LINKS, Node};
 pub use lab_nodes::{Lab, layout};
-pub use machine::Machine;
+pub use machine::{Boot, Machine};
 pub use rack::Rack;
 pub use server::{Server, ServerKind};
 

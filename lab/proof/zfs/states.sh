@@ -1,4 +1,4 @@
-# Functions that bring the mirror `tank`, on the disks 1 and 2, into the states that the scenario `zfs` tests.
+# Functions that bring the pool `tank` into the states that the scenarios `zfs` and `zfs-replace` test.
 set -eu
 disk=/dev/disk/by-id/virtio-pve1-disk
 list_mounts='zfs list -H -t filesystem,volume -o name,mountpoint,canmount,mounted -r'
@@ -248,4 +248,38 @@ suspend() {
     systemd-run --quiet dd if=/dev/urandom of=/tank/file bs=1M count=1 conv=fsync
     until grep -q SUSPENDED /proc/spl/kstat/zfs/tank/state; do sleep 0.2; done
     record suspended 'cat /proc/spl/kstat/zfs/tank/state'
+}
+
+# Writes files to the pool until /root/stop exists, and keeps their checksums on the system disk.
+start_writing() {
+    dd status=none if=/dev/urandom of=/tank/first bs=1M count=64
+    sha256sum /tank/first >/root/sums
+    systemd-run --quiet --unit=writer bash -ec 'for ((number = 0; ; number++)); do
+        [ ! -e /root/stop ] || exit 0
+        head -c 200000 /dev/urandom | tee /tank/file$number | sha256sum | sed "s|-|/tank/file$number|" >>/root/sums
+        sync /tank/file$number
+        sleep 1
+    done'
+}
+
+# lose_disk_to_spare DISK SPARE
+lose_disk_to_spare() {
+    zpool add tank spare "$disk$2"
+    unplug "$1"
+    until zpool status tank | grep -q "disk$1 *\(REMOVED\|FAULTED\|UNAVAIL\)"; do zpool sync tank; done
+    # The event daemon may be the first to bring in the spare.
+    zpool replace tank "$disk$1-part1" "$disk$2" || zpool status tank | grep -q INUSE
+    until zpool status tank | grep -q 'resilvered .* with 0 errors'; do sleep 0.2; done
+}
+
+# compare_without_disk DISK: reads all files from the other disks, and not from the cache.
+compare_without_disk() {
+    systemctl is-active --quiet writer
+    touch /root/stop
+    while systemctl is-active --quiet writer; do sleep 0.2; done
+    zpool remove tank "${disk}6"
+    without_disk "$1"
+    zpool import tank
+    sha256sum --quiet --check /root/sums
+    [ "$(wc -l </root/sums)" -gt 10 ]
 }

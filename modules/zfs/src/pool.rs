@@ -13,12 +13,12 @@ use crate::request::Request;
 use crate::{layout, mount_points};
 
 /// The file whose presence shows that Ceph's tool for wiping disks is installed.
-const CEPH_VOLUME: &str = "/usr/sbin/ceph-volume";
+pub(crate) const CEPH_VOLUME: &str = "/usr/sbin/ceph-volume";
 
 /// The error of `zpool create` if udev, on a busy node, is still working on the partitions that it has just made. The disks
 /// were empty until then, so those partitions are removed for the next attempt.
-const PARTITIONS_NOT_READY: &str = "one or more devices is currently unavailable";
-const CREATION_ATTEMPTS: usize = 3;
+pub(crate) const PARTITIONS_NOT_READY: &str = "one or more devices is currently unavailable";
+pub(crate) const CREATION_ATTEMPTS: usize = 3;
 
 /// What happens to the pool.
 pub(crate) enum Action {

@@ -30,7 +30,10 @@ const GROUPS: [(&str, &str); 8] = [
         "cluster_member cluster_reset cluster_links join_credential join_credential_info",
     ),
     ("Inspect a cluster", "cluster_info cluster_inventory_info audit_info metrics"),
-    ("Prepare the cluster for guests", "ceph ceph_info zfs ha ha_disarm datacenter access access_info"),
+    (
+        "Prepare the cluster for guests",
+        "ceph ceph_info zfs zfs_replace ha ha_disarm datacenter access access_info",
+    ),
     ("Maintain the nodes", "maintenance update update_info upgrade upgrade_info"),
     ("Prepare for an outage", "backup backup_info shutdown start failover"),
     ("Install Proxmox VE", "provision provision_info debian network"),

@@ -26,9 +26,12 @@ const STATEMENT_WORDS: &str = "added and asks can can't cannot could did ended f
 /// Strings that look like commands for the user but are not: step names, input for other programs, and text fragments.
 const NOT_USER_COMMANDS: &[&str] = &[
     "ceph",
+    "cp -a /etc/kernel/",
     "ip address replace {} dev {}",
     "ip filter",
     "ip route replace {}{} dev {}{}",
+    "mount --bind",
+    "mount -t tmpfs tmpfs",
     "multiport --dports {}",
     "pvecm {}",
     "pvecm add",

@@ -40,6 +40,14 @@
           when: __pve_name == __pve_updating
           any_errors_fatal: true
 
+        - name: Check that a disk has the kernel that is to boot
+          ansible.builtin.assert:
+            that: __pve_updated.missing_kernel is none
+            fail_msg: "{{ __pve_updating }} was updated but not rebooted, because {{ __pve_updated.missing_kernel }}. Then run sddc.pve.update again"
+            quiet: true
+          when: __pve_name == __pve_updating
+          any_errors_fatal: true
+
         - name: Reboot the node
           ansible.builtin.include_tasks: reboot.yml
           vars:

@@ -4,7 +4,8 @@ argument_specs:
     short_description: Set up a local ZFS pool and its storage on the nodes of a Proxmox VE cluster
     description:
       - Checks all nodes with M(sddc.pve.pve_zfs), and changes nothing if any of them refuses.
-      - Then creates or imports the pool on each node that lacks it, and adds the nodes to the storage. An existing pool is never changed.
+      - Then creates or imports the pool on each node that lacks it, and adds the nodes to the storage. An existing pool is not changed.
+      - With O(pve_zfs_replace), replaces a disk with M(sddc.pve.pve_zfs_replace) instead.
     options:
       pve_zfs_pool:
         type: str
@@ -27,8 +28,22 @@ argument_specs:
       pve_zfs_storage:
         type: str
         description: The ID of the storage. Defaults to the pool's existing storage, or else to the name of the pool.
+      pve_zfs_replace:
+        type: str
+        default: ""
+        description: A disk to replace, as V(NODE:DISK), with the disk's name or number from C(zpool status). It may be in any pool of that node.
+      pve_zfs_new_disk:
+        type: str
+        default: ""
+        description: >-
+          The empty disk that replaces it, by its path in C(/dev/disk/by-id). Defaults to the only empty disk that O(pve_zfs_disks) lists for
+          the node, if the old disk is in O(pve_zfs_pool).
+      pve_zfs_wait:
+        type: bool
+        default: true
+        description: Whether to wait until the new disk is resilvered. Otherwise run the same command again afterwards.
       pve_zfs_timeout:
         type: int
         default: 300
-        description: Timeout in seconds for creating a pool, and again for adding the storage.
+        description: Timeout in seconds for creating a pool, for adding the storage, and for preparing a new disk.
       pve_audit: {declared_in: cluster}

@@ -344,7 +344,11 @@ fn diff_lines(before: &str, after: &str) -> Vec<String> {
 }
 
 /// Fails with both values if they differ. `description` states what is compared.
-pub fn ensure_eq<T: PartialEq + std::fmt::Debug>(description: &str, expected: &T, actual: &T) -> Result<()> {
+pub fn ensure_eq<T: PartialEq + std::fmt::Debug + ?Sized>(
+    description: &str,
+    expected: &T,
+    actual: &T,
+) -> Result<()> {
     if expected != actual {
         bail!("{description}: expected {expected:?}, got {actual:?}");
     }

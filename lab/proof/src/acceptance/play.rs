@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use super::container::Container;
+use super::context::ScenarioContext;
+use crate::earlier_release;
 use crate::exposure;
 use xtask::command::Cmd;
 use xtask::project::Project;
@@ -56,6 +58,17 @@ impl<'a> Play<'a> {
             log,
             is_concurrent: false,
         }
+    }
+
+    /// Prepares a run of one of the playbooks of an earlier release.
+    pub fn of_release(ctx: &ScenarioContext<'a>, commit: &str, name: &str) -> Result<Play<'a>> {
+        let collections = earlier_release::collections(ctx.project, commit)?;
+        let play = Play::new(
+            ctx.project,
+            format!("sddc.pve.{name}"),
+            ctx.dir().join(format!("{commit}-{name}.log")),
+        );
+        Ok(play.env("ANSIBLE_COLLECTIONS_PATH", &collections.display().to_string()))
     }
 
     /// Appends command-line arguments.

@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result};
 
-use super::server::KERNEL_OPTIONS;
+use super::server::{self, FIRMWARE, KERNEL_OPTIONS, UEFI_VARIABLES};
 use lab_nodes::access::Access;
 use lab_nodes::engine::client;
 use lab_nodes::image::{self, Kind};
@@ -37,6 +37,16 @@ Type=oneshot
 ExecStart=/usr/lib/pve-lab/cards
 ";
 
+/// How a machine is started.
+pub struct Boot<'a> {
+    /// Whether the firmware is UEFI. It has no boot entries, so it looks for a loader at the default path of each disk.
+    pub has_uefi: bool,
+    /// Whether the firmware boots from the numbered disks, in their order. Otherwise the image's system disk is added and booted.
+    pub is_from_disk: bool,
+    /// The numbers of the connected disks.
+    pub disks: &'a [u8],
+}
+
 /// A running virtual machine, which is killed when the value is dropped.
 pub struct Machine {
     dir: PathBuf,
@@ -53,20 +63,62 @@ impl Machine {
         let (access, node) = (Access::prepare(&project.lab())?, Node::first(1)[0]);
         make_system(project, kind, &access, node, &dir)?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-        log_progress(&format!("starting {node} as a virtual machine"));
-        let mut qemu = command(&dir, node, disks, port)?;
+        let boot = Boot { has_uefi: false, is_from_disk: false, disks: &(1..=disks).collect::<Vec<_>>() };
+        let mut qemu = command(&dir, node, &boot, port)?;
         if matches!(kind, Kind::VirtualMachine) {
             qemu.args(INSTRUCTION_CLOCK);
         }
         let process = qemu.spawn().context("cannot start qemu-system-x86_64")?;
         let machine = Machine { dir, process, port, key: access.key() };
+        machine.wait_until_booted()?;
+        Ok(machine)
+    }
+
+    /// Cuts the power. What the VM has not written to its disks is lost.
+    pub fn power_off(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+
+    /// Cuts the power if the VM is running, and starts it again.
+    pub fn power_cycle(&mut self, boot: &Boot<'_>) -> Result<()> {
+        self.power_off();
+        let mut qemu = command(&self.dir, Node::first(1)[0], boot, self.port)?;
+        self.process = qemu.spawn().context("cannot start qemu-system-x86_64")?;
+        self.wait_until_booted()
+    }
+
+    fn wait_until_booted(&self) -> Result<()> {
         ready::until("the virtual machine has booted", || {
-            let output = machine.ssh("systemctl is-system-running --wait").output()?;
+            let output = self.ssh("systemctl is-system-running --wait || systemctl --failed").output()?;
             let state = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             Ok(if state == "running" { Ok(()) } else { Err(format!("{state} {stderr}")) })
-        })?;
-        Ok(machine)
+        })
+    }
+
+    /// Returns the kernel's options, apart from the root file system.
+    pub fn kernel_options() -> String {
+        format!("rw net.ifnames=0 quiet {KERNEL_OPTIONS}")
+    }
+
+    /// Returns the file that holds a numbered disk.
+    pub fn disk_image(&self, number: u8) -> PathBuf {
+        self.dir.join(format!("{}-disk{number}.img", Node::first(1)[0]))
+    }
+
+    /// Copies the file or directory `name` from a directory of this host to one of the VM.
+    pub fn upload(&self, source: &Path, name: &str, target: &str) -> Result<()> {
+        let script = r#"source=$1 name=$2; shift 2; tar --create --owner=0 --group=0 --directory "$source" "$name" | ssh "$@""#;
+        let extract =
+            format!("tar --extract --keep-directory-symlink --no-overwrite-dir --directory {target}");
+        Cmd::new("sh")
+            .args(["-ec", script, "sh"])
+            .arg(source)
+            .arg(name)
+            .args(self.ssh_args(&extract))
+            .read()
+            .map(drop)
     }
 
     /// Runs a shell command on the VM and returns its standard output.
@@ -102,23 +154,21 @@ impl Machine {
         ]
     }
 
-    fn ssh(&self, command_line: &str) -> Cmd {
+    fn ssh_args(&self, command_line: &str) -> Vec<String> {
         let port = self.port.to_string();
-        Cmd::new("ssh").args(self.ssh_options()).args([
-            "-oBatchMode=yes",
-            "-p",
-            &port,
-            "root@127.0.0.1",
-            command_line,
-        ])
+        let args = ["-oBatchMode=yes", "-p", &port, "root@127.0.0.1", command_line];
+        self.ssh_options().into_iter().chain(args.map(str::to_owned)).collect()
+    }
+
+    fn ssh(&self, command_line: &str) -> Cmd {
+        Cmd::new("ssh").args(self.ssh_args(command_line))
     }
 }
 
 impl Drop for Machine {
     /// Kills the VM as if it lost power, and deletes its disks, which are no longer needed.
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.power_off();
         let _ = fs::remove_dir_all(&self.dir);
     }
 }
@@ -192,23 +242,33 @@ fn adapt_for_vm(root: &Path, access: &Access, node: Node) -> Result<()> {
     Ok(())
 }
 
-fn command(dir: &Path, node: Node, disks: u8, port: u16) -> Result<Command> {
+fn command(dir: &Path, node: Node, boot: &Boot<'_>, port: u16) -> Result<Command> {
+    log_progress(&format!("starting {node} as a virtual machine"));
     let mut command = Command::new("qemu-system-x86_64");
     // A second CPU and the vector instructions of newer models are expensive to emulate.
     command.args(["-accel", "tcg,tb-size=1024", "-cpu", "Westmere", "-m", "5120", "-no-reboot"]);
     command.args(["-display", "none", "-monitor", "none", "-serial"]);
     command.arg(format!("file:{}", dir.join("console.log").display()));
-    command.arg("-kernel").arg(dir.join("vmlinuz")).arg("-initrd").arg(dir.join("initrd.img"));
-    command.args(["-append", &format!("root=/dev/vda rw net.ifnames=0 quiet {KERNEL_OPTIONS}")]);
-    let mut names = vec!["system".to_owned()];
-    names.extend((1..=disks).map(|number| format!("{node}-disk{number}")));
-    for name in names {
+    if boot.has_uefi {
+        server::require_firmware()?;
+        let variables = dir.join("variables.img");
+        fs::copy(UEFI_VARIABLES, &variables)?;
+        command.args(["-drive", &format!("if=pflash,format=raw,readonly=on,file={FIRMWARE}")]);
+        command.args(["-drive", &format!("if=pflash,format=raw,file={}", variables.display())]);
+    }
+    let mut names = Vec::new();
+    if !boot.is_from_disk {
+        command.arg("-kernel").arg(dir.join("vmlinuz")).arg("-initrd").arg(dir.join("initrd.img"));
+        command.args(["-append", &format!("root=/dev/vda {}", Machine::kernel_options())]);
+        names.push("system".to_owned());
+    }
+    names.extend(boot.disks.iter().map(|number| format!("{node}-disk{number}")));
+    for (index, name) in names.iter().enumerate() {
         let file = dir.join(format!("{name}.img"));
-        if !file.exists() {
-            File::create(&file)?.set_len(DISK_SIZE)?;
-        }
+        File::options().create(true).append(true).open(&file)?.set_len(DISK_SIZE)?;
         let drive = format!("file={},if=none,id={name},format=raw,cache=unsafe", file.display());
-        command.args(["-drive", &drive, "-device", &format!("virtio-blk-pci,drive={name},serial={name}")]);
+        let device = format!("virtio-blk-pci,drive={name},serial={name},bootindex={}", index + 1);
+        command.args(["-drive", &drive, "-device", &device]);
     }
     for link in LINKS {
         // The VM can reach nothing beyond the host's side of the link, and only SSH can reach the VM.

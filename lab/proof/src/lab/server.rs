@@ -21,8 +21,8 @@ use xtask::tool;
 /// options reduce the load on the emulated CPU.
 pub(super) const KERNEL_OPTIONS: &str =
     "console=ttyS0 nokaslr norandmaps mitigations=off cryptomgr.notests init_on_alloc=0 audit=0";
-const FIRMWARE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
-const UEFI_VARIABLES: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
+pub(super) const FIRMWARE: &str = "/usr/share/OVMF/OVMF_CODE_4M.fd";
+pub(super) const UEFI_VARIABLES: &str = "/usr/share/OVMF/OVMF_VARS_4M.fd";
 /// The required programs and the packages that provide them.
 const TOOLS: [(&str, &str); 8] = [
     ("qemu-system-x86_64", "qemu-system-x86"),
@@ -36,6 +36,11 @@ const TOOLS: [(&str, &str); 8] = [
 ];
 /// A NIC's MAC address without its last digit, which is the slot number.
 const MAC_PREFIX: &str = "52:54:00:00:00:1";
+
+/// Ensures that the UEFI firmware is installed.
+pub(super) fn require_firmware() -> Result<()> {
+    tool::ensure_installed("UEFI firmware for QEMU", "ovmf", || Path::new(FIRMWARE).exists())
+}
 
 /// The kind of server: how it boots and what configures its network.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -87,7 +92,7 @@ impl Server {
     /// Creates the server and boots it from its disk. Its files are stored in `dir`.
     pub fn boot(project: &Project, dir: PathBuf, kind: ServerKind) -> Result<Server> {
         TOOLS.iter().try_for_each(|(program, package)| tool::require(program, package))?;
-        tool::ensure_installed("UEFI firmware for QEMU", "ovmf", || Path::new(FIRMWARE).exists())?;
+        require_firmware()?;
         fs::create_dir_all(&dir)?;
         let access = Access::prepare(&project.lab())?;
         let mut server =

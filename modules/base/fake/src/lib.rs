@@ -9,6 +9,7 @@
 //! Work that a real node does in several threads runs sequentially here, and time is virtual, so a test makes the same
 //! calls in the same order on every run.
 
+pub mod boot_disks;
 pub mod ceph;
 mod conf_cache;
 mod corosync;

@@ -1,4 +1,4 @@
-//! Lists a node's disks through Proxmox VE and determines whether they are empty. Only [`clear`] writes to a disk.
+//! Lists a node's disks through Proxmox VE and determines whether they are empty. Only [`clear`] and [`clear_ranges`] write to a disk.
 //!
 //! Proxmox VE considers any disk without a known signature to be empty (PVE/Diskmanage.pm), and `pveceph osd create`
 //! overwrites it. However, a disk that a guest writes to directly, or a raw database volume, may have no signature
@@ -160,11 +160,16 @@ pub fn has_leftover_data(disk: &Disk) -> bool {
 
 /// Overwrites both ends of a disk with zeros, after its OSD has been removed. Fails if the disk is in use.
 pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
+    clear_ranges(node, disk, &[])
+}
+
+/// Like [`clear`], but also overwrites these ranges of bytes.
+pub fn clear_ranges(node: &Node, disk: &Disk, ranges: &[(u64, u64)]) -> anyhow::Result<()> {
     let write = || {
         let mut file = node.files().open(&disk.device, Access::WriteDevice)?;
         let size = if disk.size == 0 { file.seek(SeekFrom::End(0))? } else { disk.size };
         let zeros = vec![0; BLOCK_SIZE];
-        for (start, end) in edge_ranges(size) {
+        for &(start, end) in ranges.iter().chain(&edge_ranges(size)) {
             let mut position = file.seek(SeekFrom::Start(start))?;
             while position < end {
                 let length = usize::try_from(end - position).unwrap_or(BLOCK_SIZE).min(BLOCK_SIZE);
@@ -180,6 +185,13 @@ pub fn clear(node: &Node, disk: &Disk) -> anyhow::Result<()> {
 /// Checks an empty disk again. Returns the reason why it is no longer empty, or `None` if it still is.
 pub fn current_problem(node: &Node, own_name: &str, disk: &Disk) -> anyhow::Result<Option<String>> {
     Ok(find_problem(node, disk, &guest_devices(node, own_name, &ALL_GUESTS)?)?.map(|(_, text)| text))
+}
+
+/// Describes what uses a disk at this moment, if anything does. The disk need not be empty.
+pub fn current_use(node: &Node, own_name: &str, disk: &Disk) -> anyhow::Result<Option<String>> {
+    let problem = find_problem(node, disk, &guest_devices(node, own_name, &ALL_GUESTS)?)?;
+    let is_use = |(kind, _): &Problem| matches!(kind, DiskProblem::InUse | DiskProblem::Unreadable);
+    Ok(problem.filter(is_use).map(|(_, text)| text))
 }
 
 fn parse(entry: &Value) -> Disk {
@@ -265,7 +277,7 @@ fn active_use(node: &Node, disk: &Disk) -> anyhow::Result<Option<String>> {
 
 /// Returns all names of a device in /dev/disk. The most descriptive one, with vendor, model and serial number, comes
 /// first.
-fn persistent_names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
+pub fn persistent_names(node: &Node, device: &str) -> anyhow::Result<Vec<String>> {
     let mut names = Vec::new();
     for directory in NAME_DIRS {
         let mut paths: Vec<String> = Vec::new();

@@ -9,6 +9,8 @@ use host::paths::RUNTIME_DIR;
 use host::{Cmd, Node};
 use serde::Deserialize;
 
+use crate::{block_devices, boot_tool};
+
 /// The remedy for the problems that [`unmaintained_loaders`] reports.
 pub const REMEDY: &str = "mirror the EFI partitions, or remove the boot loaders that the host does not need";
 
@@ -17,7 +19,7 @@ const PRIMARY_MOUNT: &str = "/boot/efi";
 pub const IMAGE: &str = "/boot/grub/x86_64-efi/core.efi";
 const SIGNED_IMAGES_DIR: &str = "/usr/lib/grub/x86_64-efi-signed";
 /// The partition type of an EFI system partition, in a GPT and in an MBR.
-const PARTITION_TYPES: [&str; 2] = ["c12a7328-f81f-11d2-ba4b-00a0c93ec93b", "0xef"];
+const PARTITION_TYPES: [&str; 2] = [block_devices::EFI_PARTITION, "0xef"];
 /// The device prefixes of disks that the firmware can see. This excludes guest volumes, which may also have EFI
 /// partitions.
 const DISK_PREFIXES: [&str; 5] = ["/dev/sd", "/dev/nvme", "/dev/vd", "/dev/xvd", "/dev/mmcblk"];
@@ -60,7 +62,7 @@ struct Device {
 
 /// Finds all copies of GRUB. The list is empty without UEFI or GRUB, or if proxmox-boot-tool manages the partitions.
 fn loaders(node: &Node) -> anyhow::Result<Vec<Loader>> {
-    if !node.exists("/sys/firmware/efi") || node.exists("/etc/kernel/proxmox-boot-uuids") {
+    if !boot_tool::has_uefi(node) || node.exists(boot_tool::LIST) {
         return Ok(Vec::new());
     }
     let Some(image) = node.read_bytes(IMAGE)? else { return Ok(Vec::new()) };

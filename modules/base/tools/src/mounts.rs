@@ -19,6 +19,15 @@ pub fn mounted(node: &Node, mut paths: Vec<String>) -> anyhow::Result<Vec<String
     Ok(paths)
 }
 
+/// Returns the ZFS pool that holds the root file system, if there is one.
+pub fn root_pool(node: &Node) -> anyhow::Result<Option<String>> {
+    let mount_table = node.read(MOUNTS)?.unwrap_or_default();
+    Ok(mount_table.lines().find_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
+        [dataset, "/", "zfs", ..] => Some(crate::zpool::pool_of(dataset).to_owned()),
+        _ => None,
+    }))
+}
+
 /// Returns the free space, in KiB, on the file system that contains `path`.
 pub fn free_kib(node: &Node, path: &str) -> anyhow::Result<u64> {
     let cmd = Cmd::new("df", ["--portability", "--block-size=1024", "--", path], COMMAND_TIMEOUT);

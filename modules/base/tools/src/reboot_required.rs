@@ -17,9 +17,8 @@ const PIN_FILES: [&str; 2] = ["/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-
 /// software.
 pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
     let mut reboot_reasons = Vec::new();
-    let running = node.read("/proc/sys/kernel/osrelease")?.unwrap_or_default();
-    let running = running.trim();
-    if let Some(next) = next_kernel(node)?.filter(|next| next != running) {
+    let running = running_kernel(node)?;
+    if let Some(next) = next_kernel(node)?.filter(|next| *next != running) {
         reboot_reasons.push(format!("kernel {next} is installed, {running} runs"));
     }
     if node.exists(FLAG_FILE) {
@@ -36,6 +35,11 @@ pub fn reasons(node: &Node) -> anyhow::Result<Vec<String>> {
         reboot_reasons.push(format!("{services} run with files that were replaced"));
     }
     Ok(reboot_reasons)
+}
+
+/// Returns the version of the running kernel.
+pub fn running_kernel(node: &Node) -> anyhow::Result<String> {
+    Ok(node.read("/proc/sys/kernel/osrelease")?.unwrap_or_default().trim().to_owned())
 }
 
 /// Returns the kernel that boots next: the pinned one, or otherwise the newest Proxmox VE kernel. Returns `None` if no

@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Whether the package is installed alongside proxmox-boot-tool and can be removed safely. Its prerm erases the loader
 /// from any EFI partition that bootctl finds.
 pub fn is_removable(node: &Node) -> anyhow::Result<bool> {
-    Ok(node.exists("/etc/kernel/proxmox-boot-uuids")
+    Ok(node.exists(crate::boot_tool::LIST)
         && packages::unpacked_version(node, PACKAGE)?.is_some()
         && !packages::versions(node, &[TOOLS])?.is_empty()
         && !node.run(&Cmd::new("bootctl", ["--print-esp-path"], TIMEOUT))?.is_success())

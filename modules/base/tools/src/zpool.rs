@@ -1,6 +1,9 @@
 //! `zpool`: the health of this node's ZFS pools.
 
+pub mod boot;
+pub mod identity;
 pub mod import;
+pub mod replace;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,7 @@
 //! produces a list of check results. The caller decides whether to wait until all checks pass.
 
 mod agreement;
+mod boot_disks;
 mod ceph;
 mod certificates;
 mod corosync;
@@ -297,7 +298,15 @@ pub fn add_storages(
     let is_zfs_down = pools.iter().flatten().any(zpool::Pool::is_suspended);
     inspection.checks.extend(match pools {
         Ok(pools) if pools.is_empty() => Vec::new(),
-        Ok(pools) => selection.run(zfs::CHECKS, &zfs::Subject { pools: &pools, location: location.clone() }),
+        Ok(pools) => selection.run(
+            zfs::CHECKS,
+            &zfs::Subject {
+                node,
+                own_name: &inspection.facts.node,
+                pools: &pools,
+                location: location.clone(),
+            },
+        ),
         Err(error) => vec![selection.evaluate(&zfs::CHECKS[0], zfs::unreadable(&location, &error))],
     });
     let result = states.and_then(|states| {

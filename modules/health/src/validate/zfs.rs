@@ -4,7 +4,10 @@ use formats::check::Check;
 use formats::facts::NodeFacts;
 use formats::finding::Finding;
 use host::Node;
-use tools::zpool::{self, FULL_PERCENT, Pool};
+use tools::block_devices::BlockDevices;
+use tools::zpool::{self, Device, FULL_PERCENT, Pool, identity};
+
+use super::boot_disks;
 
 type CheckFn = fn(&Subject<'_>) -> anyhow::Result<Finding>;
 
@@ -18,7 +21,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Every ZFS pool and its disks are online, and no spare is in use. The ZFS checks run on nodes that use ZFS, for alerts \
          and with the option C(check_storages), which C(sddc.pve.check) and C(sddc.pve.site) set. A failure is an error in a \
          report, and a warning otherwise.",
-        "Reconnect or replace the disk. See [A pool is not healthy](zfs.md#a-pool-is-not-healthy).",
+        "Reconnect or [replace](replace-disk.md#a-disk-of-a-zfs-pool) the disk. See [A pool is not healthy](zfs.md#a-pool-is-not-healthy).",
         states,
     ),
     Check::error(
@@ -34,7 +37,7 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Wait. `zpool status` shows the progress.",
         |subject| {
             let hint = "wait until it has finished: \"zpool status\" shows the progress";
-            subject.if_inspected(Finding::failed_if_any(&subject.problems(Pool::resilver), hint))
+            subject.if_inspected(|| Finding::failed_if_any(&subject.problems(Pool::resilver), hint))
         },
     ),
     Check::error(
@@ -42,6 +45,13 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Less than 95% of each ZFS pool is used or reserved. From 85%, the check warns.",
         "Delete snapshots or disks that are no longer needed, move guests to another storage, or extend the pool.",
         space,
+    ),
+    Check::error(
+        "zfs-boot",
+        "Each disk of a ZFS root pool has an EFI partition that is registered with C(proxmox-boot-tool) and has the kernel that is \
+         to boot, and every registered partition exists. As long as one disk can boot, the check only warns.",
+        "Run the printed command. See [A boot disk cannot boot](zfs.md#a-boot-disk-cannot-boot).",
+        |subject| subject.if_inspected(|| boot_disks::check(subject)),
     ),
 ];
 
@@ -65,12 +75,26 @@ pub(super) fn unreadable(location: &str, error: &anyhow::Error) -> anyhow::Resul
 
 /// The input to the checks.
 pub(super) struct Subject<'a> {
+    pub(super) node: &'a Node,
+    pub(super) own_name: &'a str,
     pub(super) pools: &'a [Pool],
     /// The text with which a finding starts.
     pub(super) location: String,
 }
 
 impl Subject<'_> {
+    /// Returns the advice to replace a disk, with what is printed on that disk.
+    pub(super) fn replacement(&self, pool: &Pool, disk: &Device) -> String {
+        // The disk's name may identify it even if lsblk fails.
+        let identity =
+            identity::describe(self.node, pool, disk, &BlockDevices::list(self.node).unwrap_or_default());
+        format!(
+            "replace the disk ({identity}): run sddc.pve.zfs --check -e pve_zfs_replace={}:{}",
+            self.own_name,
+            disk.short_name()
+        )
+    }
+
     fn problems(&self, describe: impl Fn(&Pool) -> Option<String>) -> Vec<String> {
         let mut problems: Vec<_> = self.pools.iter().filter_map(describe).collect();
         if let Some(first) = problems.first_mut() {
@@ -80,11 +104,11 @@ impl Subject<'_> {
     }
 
     /// Returns the finding, unless a suspended pool has kept ZFS from being asked for details.
-    fn if_inspected(&self, finding: anyhow::Result<Finding>) -> anyhow::Result<Finding> {
+    fn if_inspected(&self, finding: impl FnOnce() -> anyhow::Result<Finding>) -> anyhow::Result<Finding> {
         if self.pools.iter().any(Pool::is_suspended) {
             Finding::skipped("a ZFS pool is suspended")
         } else {
-            finding
+            finding()
         }
     }
 
@@ -96,10 +120,12 @@ impl Subject<'_> {
         hint: &str,
     ) -> anyhow::Result<Finding> {
         let problems = self.problems(|pool| serious(pool).or_else(|| minor(pool)));
-        self.if_inspected(if problems.is_empty() || !self.problems(serious).is_empty() {
-            Finding::failed_if_any(&problems, hint)
-        } else {
-            Finding::warned(problems.join("; "), hint)
+        self.if_inspected(|| {
+            if problems.is_empty() || !self.problems(serious).is_empty() {
+                Finding::failed_if_any(&problems, hint)
+            } else {
+                Finding::warned(problems.join("; "), hint)
+            }
         })
     }
 }
@@ -114,7 +140,8 @@ fn states(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             |pool: &Pool| format!("{} is {}% full", pool.name, pool.used_percent.unwrap_or_default());
         return Finding::passed(subject.pools.iter().map(describe).collect::<Vec<_>>().join(", "));
     }
-    let mut remedies: Vec<String> = subject.pools.iter().flat_map(Pool::remedies).collect();
+    let mut remedies: Vec<String> =
+        subject.pools.iter().flat_map(|pool| pool.remedies(|disk| subject.replacement(pool, disk))).collect();
     remedies.dedup();
     if subject.pools.iter().any(|pool| pool.state_problem().is_some()) {
         Finding::failed(problems.join("; "), remedies.join("; "))
@@ -133,7 +160,12 @@ fn errors(subject: &Subject<'_>) -> anyhow::Result<Finding> {
                  \"zpool scrub -w {name} && zpool clear {name}\""
             ));
         }
-        pool.disk_errors().map(|_| format!("check or replace the disk, and then run \"zpool clear {name}\""))
+        let disk = pool.disks_with_errors().next()?;
+        let replacement =
+            disk.group().map_or("replace the disk".to_owned(), |_| subject.replacement(pool, disk));
+        Some(format!(
+            "check the disk and its cable, and then run \"zpool clear {name}\". If the errors return, {replacement}"
+        ))
     };
     let remedies: Vec<String> = subject.pools.iter().filter_map(remedy).collect();
     subject.graded(Pool::data_errors, Pool::disk_errors, &remedies.join("; "))
@@ -146,13 +178,17 @@ fn space(subject: &Subject<'_>) -> anyhow::Result<Finding> {
 
 #[cfg(test)]
 mod tests {
+    mod boot_disks;
+
     use fake::Fake;
     use formats::check::Selection;
 
     use super::*;
 
     fn unmet_lines(fake: &Fake) -> Vec<String> {
-        let subject = Subject { pools: &zpool::health(&fake.node()).unwrap(), location: String::new() };
+        let node = &fake.node();
+        let subject =
+            Subject { node, own_name: "pve1", pools: &zpool::health(node).unwrap(), location: String::new() };
         let findings = Selection::default().run(CHECKS, &subject);
         findings.iter().filter(|finding| finding.is_unmet()).map(Finding::line).collect()
     }
@@ -163,7 +199,7 @@ mod tests {
             (
                 "missing-disk",
                 "DEGRADED: /dev/disk/by-id/virtio-pve1-disk2-part1 (ID ",
-                "(reconnect or replace the disk",
+                "(reconnect or replace the disk (serial number pve1-disk2): run sddc.pve.zfs --check -e pve_zfs_replace=pve1:122",
             ),
             (
                 "spare-in-use",

@@ -9,7 +9,7 @@ use operation::{Operation, Run};
 use serde::{Deserialize, Serialize};
 use tools::apt::{self, Change};
 use tools::upgrade_checklist::Level;
-use tools::{efi, nic_names, packages, reboot_required, systemd_boot};
+use tools::{boot_tool, efi, nic_names, packages, reboot_required, systemd_boot};
 
 use super::dist_upgrade::{install_remaining, version_mismatch};
 use super::record::{Record, Stage};
@@ -175,10 +175,12 @@ fn ensure_bootable(node: &Node, release: &Release) -> anyhow::Result<String> {
     node.run_ok(&Cmd::new("sshd", ["-t"], TOOL_TIMEOUT))?;
     let kernel = reboot_required::next_kernel(node)?.context("there is no Proxmox VE kernel in /boot")?;
     ensure!(node.exists(&format!("/boot/initrd.img-{kernel}")), "kernel {kernel} has no initramfs in /boot");
-    if node.exists("/etc/kernel/proxmox-boot-uuids") {
+    if node.exists(boot_tool::LIST) {
         // The firmware may boot from any of these partitions.
         node.run_ok(&Cmd::new("proxmox-boot-tool", ["refresh"], 5 * TOOL_TIMEOUT))?;
     }
+    // The tool succeeds even if it has skipped every partition.
+    boot_tool::ensure_a_disk_can_boot(node)?;
     Ok(format!("the next boot will use kernel {kernel}"))
 }
 

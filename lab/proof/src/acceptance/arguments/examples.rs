@@ -97,7 +97,7 @@ const DAILY: Stage = Stage {
 };
 
 /// The modules whose examples need a virtual machine, and run in the scenario `zfs`.
-const ON_VIRTUAL_MACHINE: [&str; 1] = ["pve_zfs"];
+const ON_VIRTUAL_MACHINE: [&str; 2] = ["pve_zfs", "pve_zfs_replace"];
 
 const FAILOVER: Stage = Stage {
     prepare: |examples| {

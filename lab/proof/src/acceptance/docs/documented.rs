@@ -146,6 +146,15 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ),
     ("ansible-playbook -i hosts.ini sddc.pve.zfs --check", "zfs"),
     ("ansible-playbook -i hosts.ini sddc.pve.zfs", "zfs"),
+    (
+        "ansible-playbook -i hosts.ini sddc.pve.zfs --check -e pve_zfs_replace=node1:ata-Maker_Disk_S2",
+        "zfs-replace",
+    ),
+    (
+        "ansible-playbook -i hosts.ini sddc.pve.zfs -e pve_zfs_replace=node1:ata-Maker_Disk_S2 -e \
+         pve_zfs_new_disk=/dev/disk/by-id/ata-Maker_Disk_S4",
+        "zfs-replace",
+    ),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3", "ceph-faults"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=osd.3", "ceph-killed"),
     ("ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_drain=node4", "ceph-leaves"),

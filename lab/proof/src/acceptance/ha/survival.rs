@@ -2,6 +2,7 @@
 //! The commands come from the procedures in the manual. After each step a node loses power, and the outcome must be
 //! what the forecast said.
 
+mod earlier_release;
 mod outcome;
 mod servers;
 
@@ -32,7 +33,12 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "survival-proxmox",
         description: "the same with ZFS replication, on the real Proxmox VE nodes given in SDDC_PVE_GENUINE_PAIR",
-        run: on_real_nodes,
+        run: |ctx| on_real_nodes(ctx, &selected_steps()?),
+    },
+    Scenario {
+        name: "upgrade-1-3-proxmox",
+        description: "the pools, replication and HA that 1.3.0 set up on those nodes stay as they are, and survive a power loss",
+        run: |ctx| on_real_nodes(ctx, "set-up-1-3,kill"),
     },
 ];
 
@@ -62,22 +68,30 @@ const HURRY_REPLICATION: &str = r#"
     for job in $jobs; do pvesr schedule-now "$job"; done
     [ -z "$jobs" ] || { echo "no successful run of" $jobs >&2; sleep 10; exit 1; }"#;
 
+fn selected_steps() -> Result<String> {
+    let steps = env::var("SDDC_PVE_STEPS").unwrap_or_else(|_| STEPS.to_owned());
+    for name in steps.split(',') {
+        ensure!(STEPS.split(',').any(|step| step == name), "unknown step {name:?}: choose from {STEPS}");
+    }
+    Ok(steps)
+}
+
 fn in_lab(ctx: &ScenarioContext<'_>) -> Result<()> {
     let nodes = ctx.fresh(4)?;
     let destinations: String = nodes.iter().map(|node| format!(" root@{}", node.address(LINKS[0]))).collect();
     let ssh_args = format!("-oIdentityFile={}{destinations}", ctx.project.lab().join("id_ed25519").display());
-    Story::run(ctx, &ssh_args, Servers::Lab(&ctx.lab, nodes))?;
+    Story::run(ctx, &ssh_args, Servers::Lab(&ctx.lab, nodes), &selected_steps()?)?;
     ctx.lab.down(false)
 }
 
-fn on_real_nodes(ctx: &ScenarioContext<'_>) -> Result<()> {
+fn on_real_nodes(ctx: &ScenarioContext<'_>, steps: &str) -> Result<()> {
     let ssh_args = env::var("SDDC_PVE_GENUINE_PAIR").map_err(|_| {
         CannotRun(
             "set SDDC_PVE_GENUINE_PAIR to the ssh arguments for three disposable nodes and a QNetd host"
                 .into(),
         )
     })?;
-    Story::run(ctx, &ssh_args, Servers::Real)
+    Story::run(ctx, &ssh_args, Servers::Real, steps)
 }
 
 struct Story<'a> {
@@ -90,11 +104,7 @@ struct Story<'a> {
 }
 
 impl<'a> Story<'a> {
-    fn run(ctx: &'a ScenarioContext<'a>, ssh_args: &str, servers: Servers<'a>) -> Result<()> {
-        let steps = env::var("SDDC_PVE_STEPS").unwrap_or_else(|_| STEPS.to_owned());
-        for name in steps.split(',') {
-            ensure!(STEPS.split(',').any(|step| step == name), "unknown step {name:?}: choose from {STEPS}");
-        }
+    fn run(ctx: &'a ScenarioContext<'a>, ssh_args: &str, servers: Servers<'a>, steps: &str) -> Result<()> {
         // Without these probes, a connection to a node that has lost power would stay open.
         let cluster = Cluster::connect(ctx, &format!("-oServerAliveInterval=10 {ssh_args}"), QNETD + 1)?;
         let conf = cluster.sh(SECOND, "cat /etc/pve/corosync.conf 2>/dev/null || true")?;
@@ -111,6 +121,7 @@ impl<'a> Story<'a> {
     fn step(&mut self, name: &str) -> Result<()> {
         match name {
             "set-up" => self.set_up()?,
+            "set-up-1-3" => self.set_up_with_earlier_release()?,
             "drift" => self.drift()?,
             "add" => self.add()?,
             "update" => self.update()?,

@@ -3,6 +3,7 @@
 
 pub(crate) mod failover;
 pub(crate) mod histories;
+mod replacement;
 
 use std::{env, fs};
 
@@ -18,7 +19,7 @@ use crate::acceptance::preparation::recommended_commands::typed_by;
 use crate::lab::{Machine, Node};
 use lab_nodes::image::Kind;
 
-pub(super) const LISTS: &[&[Scenario]] = &[SCENARIOS, failover::SCENARIOS];
+pub(super) const LISTS: &[&[Scenario]] = &[SCENARIOS, replacement::SCENARIOS, failover::SCENARIOS];
 
 pub(crate) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "zfs",
@@ -40,6 +41,17 @@ fn advised(output: &str, start: &str) -> Result<String> {
         .to_owned())
 }
 
+/// Returns a play of a module's example, with the machine's disks. `changes` replaces the serial numbers in the example.
+fn example<'a>(ctx: &'a ScenarioContext<'_>, module: &str, changes: &[(&str, &str)]) -> Result<Play<'a>> {
+    let example =
+        changes.iter().fold(public_examples(ctx)?[module].clone(), |text, (old, new)| text.replace(old, new));
+    let example =
+        example.replace("---", "").replace("ata-Maker_Disk_S", "virtio-pve1-disk").replace('\n', "\n    ");
+    let playbook = ctx.dir().join("example.yml");
+    fs::write(&playbook, format!("- hosts: all\n  gather_facts: false\n  tasks:\n    {example}"))?;
+    Ok(Play::new(ctx.project, &playbook, playbook.with_extension("log")))
+}
+
 fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     let node = Node::first(1)[0];
     let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), Kind::ZfsVirtualMachine, 5)?;
@@ -48,8 +60,7 @@ fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     let play = |playbook: &str, label: &str, variables: &Value| {
         ctx.play(playbook, label).inventory(inventory.clone()).args(["-e", &variables.to_string()])
     };
-    let script = fs::read_to_string(ctx.project.path("lab/proof/zfs/states.sh"))?;
-    machine.sh(&format!("cat >/root/states.sh <<'END'\n{script}END\n"))?;
+    machine.upload(&ctx.project.path("lab/proof/zfs"), "states.sh", "/root")?;
     let stage = |functions: &str| machine.sh(&format!("bash -c '. /root/states.sh; {functions}'"));
     let (none, desired) =
         (json!({}), json!({"pve_zfs_disks": {node.name(): [disk(node, 1), disk(node, 2)]}}));
@@ -71,15 +82,7 @@ fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     )?;
 
     // The module's example describes the same pool.
-    let example = public_examples(ctx)?["pve_zfs"]
-        .replace("---", "")
-        .replace("ata-Maker_Disk_S", "virtio-pve1-disk")
-        .replace('\n', "\n    ");
-    let playbook = ctx.dir().join("example.yml");
-    fs::write(&playbook, format!("- hosts: all\n  gather_facts: false\n  tasks:\n    {example}"))?;
-    let run = Play::new(ctx.project, &playbook, playbook.with_extension("log"))
-        .inventory(inventory.clone())
-        .succeed()?;
+    let run = example(ctx, "pve_zfs", &[])?.inventory(inventory.clone()).succeed()?;
     ensure_eq("changes by the example", &Vec::new(), &run.changed)?;
 
     stage("replicate; degrade")?;

@@ -29,6 +29,8 @@ pub struct Pool {
 pub struct Device {
     /// The name. That of a disk in an imported pool is its path, or its ID if the disk was missing at the import.
     pub name: String,
+    /// The number that identifies the device, whatever its path. Only [`with_ids`](super::replace::with_ids) determines it.
+    pub id: String,
     /// The state, which `zpool import` omits for spares and cache disks.
     state: String,
     /// The path that a missing disk had.
@@ -50,6 +52,38 @@ impl Device {
         self.former_path.as_deref().unwrap_or(&self.name)
     }
 
+    /// Returns whether ZFS still reads and writes the disk. That includes one with too many errors, if the pool needs it.
+    pub fn is_working(&self) -> bool {
+        ["ONLINE", "DEGRADED"].contains(&self.state.as_str())
+    }
+
+    /// Returns whether the disk is online and needs no attention.
+    pub fn is_online(&self) -> bool {
+        self.state == "ONLINE"
+    }
+
+    /// Returns the shortest name by which the administrator can refer to the disk.
+    pub fn short_name(&self) -> &str {
+        let name = self.name.strip_prefix("/dev/disk/by-id/");
+        name.map_or(&self.name, super::identity::without_partition)
+    }
+
+    /// Returns the mirror or RAID-Z that the disk belongs to, such as `mirror-0`.
+    pub fn group(&self) -> Option<&str> {
+        let group = self.parents.get(1).map(String::as_str);
+        group.filter(|group| group.starts_with("mirror-") || group.starts_with("raidz"))
+    }
+
+    /// Returns whether the disk is being replaced, or is replacing another.
+    pub fn is_in_replacement(&self) -> bool {
+        self.is_in_group("replacing-")
+    }
+
+    /// Returns whether the disk shares its place in the group with a spare, or is that spare.
+    pub fn has_spare(&self) -> bool {
+        self.is_in_group("spare-")
+    }
+
     fn is_in_group(&self, prefix: &str) -> bool {
         self.parents.iter().skip(1).any(|parent| parent.starts_with(prefix))
     }
@@ -58,7 +92,8 @@ impl Device {
         matches!(&self.parents[..], [parent] if headings.contains(&parent.as_str()))
     }
 
-    fn describe_state(&self) -> String {
+    /// Describes the disk's state, beginning with its path.
+    pub fn describe_state(&self) -> String {
         let id = self.former_path.as_ref().map(|_| format!(" (ID {})", self.name)).unwrap_or_default();
         format!("{}{id} is {}", self.path(), self.state)
     }
@@ -76,6 +111,33 @@ impl Pool {
     /// Returns the disks, including spares and those for the cache and the log.
     pub fn disks(&self) -> impl Iterator<Item = &Device> {
         self.devices.iter().filter(|device| !device.has_children)
+    }
+
+    /// Returns the disks of the mirror or RAID-Z that `disk` belongs to, including itself and the spares in use.
+    pub fn group_of<'p>(&'p self, disk: &'p Device) -> impl Iterator<Item = &'p Device> {
+        self.disks().filter(move |other| other.group().is_some() && other.group() == disk.group())
+    }
+
+    /// Returns the number of disks that this group has when none is being replaced.
+    pub(super) fn width_of_group(&self, disk: &Device) -> usize {
+        self.devices.iter().filter(|row| row.parents.len() == 2 && row.group() == disk.group()).count()
+    }
+
+    /// Returns the other disks that have the place of `disk` in its group: its spares, and its successor or predecessor.
+    pub fn stand_ins<'p>(&'p self, disk: &'p Device) -> impl Iterator<Item = &'p Device> {
+        let shares_place =
+            move |other: &&Device| disk.parents.len() > 2 && other.parents.get(..3) == disk.parents.get(..3);
+        self.disks().filter(shares_place).filter(move |other| other.name != disk.name)
+    }
+
+    /// Returns whether the disk is one of the pool's spares.
+    pub fn is_spare(&self, disk: &Device) -> bool {
+        self.disks().any(|spare| spare.is_directly_below(&["spares"]) && spare.name == disk.name)
+    }
+
+    /// Returns whether the disk is in the pool's main section, and is not a spare that stands in there.
+    pub fn is_data_disk(&self, disk: &Device) -> bool {
+        disk.parents.first() == Some(&self.name) && !self.is_spare(disk)
     }
 
     /// Returns whether the pool has stopped all reads and writes, because too many of its disks have failed.
@@ -113,20 +175,26 @@ impl Pool {
     }
 
     /// Says what to do about the pool's [state](Self::state_problem) and about its [spares](Self::spares_in_use).
-    pub fn remedies(&self) -> Vec<String> {
+    /// `replacement` gives the advice for a disk of a mirror or a RAID-Z.
+    pub fn remedies(&self, replacement: impl Fn(&Device) -> String) -> Vec<String> {
         const REPLACE: &str = "reconnect or replace the disk: \"zpool status\" shows the details";
         let (name, is_resilvering) = (&self.name, self.resilver().is_some());
         if self.is_suspended() {
             return vec![format!("reconnect its disks and run \"zpool clear {name}\", or reset the node")];
         }
         let for_disk = |disk: &Device| {
-            let (id, has_spare) = (&disk.name, disk.is_in_group("spare-"));
-            if is_resilvering && (has_spare || disk.is_in_group("replacing-")) {
+            let (id, has_spare) = (&disk.name, disk.has_spare());
+            if is_resilvering && (has_spare || disk.is_in_replacement()) {
                 "wait until the resilver has finished: \"zpool status\" shows the progress".to_owned()
             } else if has_spare {
-                format!("replace the disk, or let the spare take its place with \"zpool detach {name} {id}\"")
+                format!(
+                    "{}, or let the spare take its place with \"zpool detach {name} {id}\"",
+                    replacement(disk)
+                )
             } else if disk.is_directly_below(&["logs", "cache", "spares"]) {
                 format!("replace the disk, or do without it by running \"zpool remove {name} {id}\"")
+            } else if disk.group().is_some() {
+                format!("reconnect or {}", replacement(disk))
             } else {
                 REPLACE.to_owned()
             }
@@ -163,12 +231,15 @@ impl Pool {
         Some(format!("ZFS pool {} reports {}", self.name, text.trim_end_matches(", use '-v' for a list")))
     }
 
+    /// Returns the disks that have had errors, but are still online.
+    pub fn disks_with_errors(&self) -> impl Iterator<Item = &Device> {
+        self.disks().filter(|disk| disk.is_online() && disk.errors.iter().any(|count| count != "0"))
+    }
+
     /// Describes the errors of the disks that are still online, if there are any.
     pub fn disk_errors(&self) -> Option<String> {
-        let texts = self.disks().filter_map(|disk| match &disk.errors[..] {
-            [read, write, checksum]
-                if disk.state == "ONLINE" && disk.errors.iter().any(|count| count != "0") =>
-            {
+        let texts = self.disks_with_errors().filter_map(|disk| match &disk.errors[..] {
+            [read, write, checksum] => {
                 Some(format!("{} had {read} read, {write} write and {checksum} checksum errors", disk.name))
             }
             _ => None,
@@ -185,8 +256,10 @@ impl Pool {
             rest.trim_start_matches(|character| character != ')').starts_with(") in progress")
                 || rest.starts_with(" in progress")
         });
-        let done = scan.split(", ").find(|part| part.contains("% done"));
-        let done = done.map(|done| format!(" ({done})")).unwrap_or_default();
+        // The line ends with the time, as in `12.50% done, 01:10:05 to go`.
+        let parts = scan.split(", ").filter(|part| part.contains("% done") || part.ends_with(" to go"));
+        let done = parts.collect::<Vec<_>>().join(", ");
+        let done = if done.is_empty() { done } else { format!(" ({done})") };
         is_running.then(|| format!("ZFS pool {} is resilvering{done}", self.name))
     }
 
@@ -232,6 +305,7 @@ pub(super) fn parse(text: &str) -> anyhow::Result<Vec<Pool>> {
                 levels.retain(|(outer, _)| *outer < indent);
                 pool.devices.push(Device {
                     name: (*name).to_owned(),
+                    id: String::new(),
                     state: columns.first().copied().unwrap_or_default().to_owned(),
                     former_path: columns
                         .windows(2)

@@ -9,7 +9,7 @@ use host::Node;
 use module_support::session::Session;
 use observe::controller::Controller;
 use operation::Operation;
-use tools::{ceph, efi, zpool};
+use tools::{boot_tool, ceph, efi, zpool};
 
 use crate::maintenance::update::{self, PendingUpdates, Request};
 use crate::maintenance::{self, idle, reboots};
@@ -102,12 +102,18 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
             boot_problems.join("; ")
         ))
         };
+        let missing_kernel = boot_tool::ensure_a_disk_can_boot(node).err().map(|error| format!("{error:#}"));
+        let outcome = match &missing_kernel {
+            Some(problem) => outcome.warn(format!("{own_name} must not be rebooted, because {problem}")),
+            None => outcome,
+        };
         let is_in_maintenance = is_interrupted || stays_in_maintenance;
         outcome.returning(Output {
             packages: updates.packages,
             reboot: updates.reboot.pending,
             reboot_after: updates.reboot_after,
             boot_problems,
+            missing_kernel,
             zfs_problems: zpool::problems(node),
             unfinished: updates.unfinished,
             is_due,
@@ -178,6 +184,20 @@ mod tests {
     fn call(fake: &Fake, state: &str) -> serde_json::Map<String, Value> {
         let args = json!({"cluster_name": "oracle", "state": state});
         fields(run_module(run, &fake.node(), &invocation(&MODULE, args)))
+    }
+
+    #[test]
+    fn a_node_on_which_no_disk_has_the_next_kernel_must_not_be_rebooted() {
+        let (fake, _) = fake::boot_disks::installed(fake::boot_disks::Mode::SystemdBoot);
+        fake.on(|_, cmd| (cmd.program == "env").then(|| Ok(Output { code: Some(0), ..Output::default() })));
+        assert_eq!(call(&fake, "looked")["missing_kernel"], json!(null));
+        fake.write("/boot/vmlinuz-7.0.1-1-pve", "kernel");
+        assert!(
+            call(&fake, "looked")["missing_kernel"]
+                .as_str()
+                .unwrap()
+                .starts_with("no disk can boot kernel 7.0.1-1-pve")
+        );
     }
 
     #[test]

@@ -55,6 +55,8 @@ pub struct Output {
     /// Reasons why the node may not boot: GRUB was installed since the last boot, but an EFI partition still has
     /// another version.
     pub boot_problems: Vec<String>,
+    /// The reason why the node would not boot, if none of the EFI partitions of C(proxmox-boot-tool) has the kernel that is to boot.
+    pub missing_kernel: Option<String>,
     /// Problems of the node's ZFS pools: a pool is degraded, suspended, damaged, resilvering or full.
     pub zfs_problems: Vec<String>,
     /// Packages that an earlier update left half-configured.

@@ -5,6 +5,7 @@ pub mod spec;
 mod tests;
 
 use ansible_module::{Failure, Module, ModuleResult};
+use anyhow::Context;
 use anyhow::ensure;
 use host::Node;
 use module_support::session::Session;
@@ -57,7 +58,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
         (None, State::Present | State::Resumed) => {
             let is_due = match stage {
                 Some(Stage::Installing) => true,
-                Some(Stage::Installed | Stage::Rebooted) => false,
+                // The playbook reboots the node next, and the EFI partitions may have changed since the installation.
+                Some(Stage::Installed) => session
+                    .inspect("check that a disk has the kernel", ensure_kernel_on_disk)
+                    .map(|()| false)?,
+                Some(Stage::Rebooted) => false,
                 None | Some(Stage::Fetching) => {
                     args.state == State::Present
                         && session.inspect("check whether the upgrade can begin", |node| {
@@ -83,6 +88,11 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
     let stage = session.inspect("read the resulting upgrade stage", upgrade::stage)?;
     let is_controller = session.inspect("identify the controller", Controller::detect)?.is_this_node;
     Ok(session.outcome(changed, msg).returning(Output { stage, left: manual_steps, is_controller }))
+}
+
+fn ensure_kernel_on_disk(node: &Node) -> anyhow::Result<()> {
+    tools::boot_tool::ensure_a_disk_can_boot(node)
+        .context("do not reboot this node. Fix the following problem, then run sddc.pve.upgrade again")
 }
 
 /// Returns whether the node needs the upgrade, and fails if the upgrade must not begin now.

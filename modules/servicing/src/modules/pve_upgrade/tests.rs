@@ -340,6 +340,10 @@ fn with_systemd_boot(is_efi_mounted: bool) -> Fake {
     with_packages(&fake, &["systemd-boot", "systemd-boot-efi", "systemd-boot-tools"]);
     fake.write("/etc/kernel/proxmox-boot-uuids", "AB12-CD34\n");
     fake.answer("proxmox-boot-tool refresh", 0, "");
+    fake.on(|_, cmd| {
+        let stdout = r#"{"blockdevices": []}"#.to_owned();
+        (cmd.program == "lsblk").then(|| Ok(Output { code: Some(0), stdout, ..Output::default() }))
+    });
     fake.answer("bootctl --print-esp-path", i32::from(!is_efi_mounted), "");
     fake.answer("apt-mark manual systemd-boot-efi systemd-boot-tools", 0, "");
     fake.on(|machine, cmd| {
@@ -367,6 +371,20 @@ fn systemd_boot_package_is_removed_before_the_reboot_unless_its_loader_would_be_
     assert_fails(&call(&fake, "present"), "[ERROR systemd-boot-package]");
     assert_eq!(resumed(&fake, "systemd-boot-package")["stage"], "installed");
     assert!(!fake.path("/removed").exists());
+}
+
+#[test]
+fn reboot_is_blocked_while_no_efi_partition_has_the_new_kernel() {
+    const ROOT_ON_ZFS: &str = "rpool/ROOT/pve-1 / zfs rw 0 0\n";
+    let fake = with_systemd_boot(false);
+    fake.answer("zpool status -P rpool", 0, "");
+    let mounts = fake.machine().read("/proc/mounts");
+    fake.write("/proc/mounts", format!("{ROOT_ON_ZFS}{mounts}"));
+    assert_fails(&call(&fake, "present"), "no disk can boot kernel");
+    fake.write("/proc/mounts", &mounts);
+    assert_eq!(call(&fake, "resumed")["stage"], "installed");
+    fake.write("/proc/mounts", format!("{ROOT_ON_ZFS}{mounts}"));
+    assert_fails(&call(&fake, "resumed"), "no disk can boot kernel");
 }
 
 #[test]

@@ -2,23 +2,20 @@
 
 pub mod spec;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ansible_module::{Failure, Module, ModuleResult, Outcome};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use formats::disk::Disk;
 use formats::storages::Storage;
 use host::{Deadline, Node};
 use module_support::audit::Entry;
-use module_support::disk_lists;
 use module_support::steps::Steps;
-use serde_json::Value;
 use tools::{disks, names, zpool};
 
 use crate::import::{self, Import, UnsafeToJoin};
 use crate::pool::Action;
-use crate::request::Request;
+use crate::request::{Request, inventory_disks};
 use crate::{encryption, layout, storage};
 use spec::{Args, Output, State};
 
@@ -37,7 +34,7 @@ pub fn run(node: &Node, args: Args, check_mode: bool) -> ModuleResult<Output> {
 fn set_up(node: &Node, args: &Args, check_mode: bool, steps: &mut Steps) -> ModuleResult<Output> {
     let (own_name, timeout) = (names::own_name(node)?, Duration::from_secs(args.timeout));
     let (name, is_import) = (args.pool.as_str(), args.state == State::Imported);
-    let mut listed_elsewhere = inventory_disks(args)?;
+    let mut listed_elsewhere = inventory_disks(args.inventory_disks.as_ref(), args.hosts.as_ref())?;
     let listed = listed_elsewhere.remove(own_name.as_str()).unwrap_or_else(|| args.disks.clone());
     let listed = if is_import { &[] } else { &listed[..] };
     let (raid, ashift) = (args.raid.as_deref(), args.ashift);
@@ -166,25 +163,6 @@ fn plan(
     ensure!(objections.is_empty() || did.is_empty(), objections.join("\n"));
     notes.extend(objections);
     Ok((action, did))
-}
-
-/// Returns the disks that the inventory lists for each node.
-fn inventory_disks(args: &Args) -> anyhow::Result<BTreeMap<&str, Vec<String>>> {
-    let (Some(values), Some(hosts)) = (&args.inventory_disks, &args.hosts) else {
-        return Ok(BTreeMap::new());
-    };
-    let nodes: Vec<_> = hosts.iter().map(|(name, host)| (name.as_str(), Some(host.as_str()))).collect();
-    disk_lists::ensure_known_nodes("pve_zfs_disks", values, &nodes)?;
-    let path = |value: &Value| {
-        let path = value.as_str().map(str::to_owned);
-        path.with_context(|| {
-            format!("pve_zfs_disks contains {value}: list each disk by its path in /dev/disk/by-id")
-        })
-    };
-    let paths = |(name, host)| {
-        Ok((name, disk_lists::of_node(values, name, host).iter().map(path).collect::<anyhow::Result<_>>()?))
-    };
-    nodes.into_iter().map(paths).collect()
 }
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ pub static SPEC: Spec = Spec {
         "A disk counts as empty by the rules of M(sddc.pve.pve_ceph_info).",
         "A new storage holds the disks of VMs and containers, and is thin-provisioned like the installer's C(local-zfs).",
     ],
-    seealso: &[SeeAlso::Module("sddc.pve.pve_ha", "Replicates the HA guests on the storage.")],
+    seealso: &[SeeAlso::Module("sddc.pve.pve_ha", "Replicates the HA guests on the storage."), SeeAlso::Module("sddc.pve.pve_zfs_replace", "Replaces a disk of a pool.")],
     requirements: &[REQUIRES_ROOT],
     version_added: "1.3.0",
     ..Spec::new(

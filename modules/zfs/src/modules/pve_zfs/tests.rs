@@ -7,7 +7,7 @@ use fake::Fake;
 use fake::fixtures::{assert_unchanged, killed_at, state, with_check_mode};
 use fake::harness::{fields, invocation, run_module};
 use host::Output;
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::*;
 

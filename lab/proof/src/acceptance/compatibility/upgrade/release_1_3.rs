@@ -6,7 +6,7 @@ use super::user_home::Home;
 use crate::acceptance::context::{ScenarioContext, ensure_eq};
 
 /// The commit of release 1.3.0.
-pub const COMMIT: &str = "8cd0e11e";
+pub const COMMIT: &str = crate::earlier_release::RELEASE_1_3;
 const ALL_HOSTS: &str = "hosts-four.ini";
 
 /// Lets 1.3.0 form a cluster and issue a token for a fourth node, which joins with the current collection.
