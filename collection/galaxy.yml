@@ -1,7 +1,7 @@
 ---
 namespace: sddc
 name: pve
-version: 1.3.0
+version: 1.4.0
 readme: README.md
 authors:
   - The sddc.pve contributors
