@@ -1,7 +1,7 @@
 ---
 - name: Replace a disk
   ansible.builtin.include_tasks: replace.yml
-  when: pve_zfs_replace | length > 0
+  when: (pve_zfs_replace or pve_zfs_new_disk) | length > 0
 
 - name: Set up the pool
   ansible.builtin.include_tasks: set_up.yml

@@ -78,9 +78,11 @@ fn is_meant(node: &Node, args: &Args, started: &Replacement, pools: &[Pool]) -> 
         disk.id != started.old_id && !(disk.is_working() && is_on(node, disk, &started.new.path))
     };
     let has_old_disk = pool.disks().any(|disk| disk.id == started.old_id);
+    if !has_old_disk && old_disk::named(pools, &args.disk).iter().any(|(_, disk)| is_other(disk)) {
+        return false;
+    }
     match &args.new_disk {
         Some(name) => started.new.has_name(node, name),
-        None if !has_old_disk => !old_disk::named(pools, &args.disk).iter().any(|(_, disk)| is_other(disk)),
         // If the disk of an attempt has been withdrawn, the user gets to choose another.
         None => {
             !matches!(started.stage(node, pool), Ok(Stage::NotStarted { .. }))

@@ -394,6 +394,15 @@ fn a_disk_that_was_taken_offline_and_wiped_can_replace_itself() {
 }
 
 #[test]
+fn two_disks_can_replace_each_other_more_than_once() {
+    let node = with_data_pool();
+    for (old, new) in [("sda", "sdd"), ("sdd", "sda"), ("sda", "sdd")] {
+        assert_eq!(call(&node.0, &replace(old, new), false).get("changed"), Some(&json!(true)), "{old}");
+        change(&node, |server, machine| server.remove_partitions(machine, old));
+    }
+}
+
+#[test]
 fn an_encrypted_group_or_a_missing_boot_loader_package_is_refused() {
     let node = without(with_data_pool(), "sda");
     change(&node, |server, machine| server.encrypt(machine, 1));
