@@ -15,10 +15,15 @@ use crate::{layout, mount_points};
 /// The file whose presence shows that Ceph's tool for wiping disks is installed.
 pub(crate) const CEPH_VOLUME: &str = "/usr/sbin/ceph-volume";
 
-/// The error of `zpool create` if udev, on a busy node, is still working on the partitions that it has just made. The disks
-/// were empty until then, so those partitions are removed for the next attempt.
-pub(crate) const PARTITIONS_NOT_READY: &str = "one or more devices is currently unavailable";
 pub(crate) const CREATION_ATTEMPTS: usize = 3;
+
+/// Returns whether ZFS has failed because udev, on a busy node, was still working on the partitions that ZFS had just made.
+/// The disks were empty until then, so those partitions are removed for the next attempt.
+pub(crate) fn has_lost_race_with_udev(output: &str) -> bool {
+    ["one or more devices is currently unavailable", "failed to detect device partitions"]
+        .iter()
+        .any(|error| output.contains(error))
+}
 
 /// What happens to the pool.
 pub(crate) enum Action {
@@ -215,7 +220,7 @@ impl Request<'_> {
         for _ in 0..CREATION_ATTEMPTS {
             let output = change.run_within(node, self.timeout)?;
             reason = pvesh::reason(&output);
-            if !format!("{}{}", output.stdout, output.stderr).contains(PARTITIONS_NOT_READY) {
+            if !has_lost_race_with_udev(&format!("{}{}", output.stdout, output.stderr)) {
                 break;
             }
             warnings.push(format!(

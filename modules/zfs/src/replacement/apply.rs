@@ -13,7 +13,7 @@ use tools::boot_tool;
 use tools::zpool::{Pool, replace};
 
 use super::{Change, PLAN_MARK, Replacement, Stage, old_disk};
-use crate::pool::{CREATION_ATTEMPTS, PARTITIONS_NOT_READY};
+use crate::pool::{CREATION_ATTEMPTS, has_lost_race_with_udev};
 
 /// A request to continue a replacement as far as is possible now.
 #[derive(Deserialize, Serialize)]
@@ -135,8 +135,7 @@ impl Replacement {
             let device = self.new.prepare(node, &disk, self.partitions(), timeout)?;
             match replace::start(node, &self.pool, &self.old_id, &device, self.ashift, timeout) {
                 Err(error)
-                    if attempts < CREATION_ATTEMPTS
-                        && format!("{error:#}").contains(PARTITIONS_NOT_READY) =>
+                    if attempts < CREATION_ATTEMPTS && has_lost_race_with_udev(&format!("{error:#}")) =>
                 {
                     tools::block_devices::rescan(node, &disk.device, timeout)?;
                 }

@@ -403,6 +403,26 @@ fn two_disks_can_replace_each_other_more_than_once() {
 }
 
 #[test]
+fn the_partitions_of_an_attempt_that_udev_was_too_slow_for_are_made_again() {
+    let node = without(with_data_pool(), "sda");
+    let (server, mut is_first) = (node.1.clone(), true);
+    node.0.on(move |machine, cmd| {
+        (cmd.line().starts_with("zpool replace") && std::mem::take(&mut is_first)).then(|| {
+            let mut server = server.lock().unwrap();
+            server.leaf(machine, &by_id("sdd"));
+            server.disks.get_mut("sdd").unwrap().partitions.get_mut(&1).unwrap().content = None;
+            let stderr =
+                "cannot label 'sdd': failed to detect device partitions on '/dev/sdd1': 19".to_owned();
+            Ok(host::Output { code: Some(1), stderr, ..host::Output::default() })
+        })
+    });
+    assert_eq!(
+        (call(&node.0, &replace("sda", "sdd"), false).get("is_finished"), writes(&node.0).len()),
+        (Some(&json!(true)), 2)
+    );
+}
+
+#[test]
 fn an_encrypted_group_or_a_missing_boot_loader_package_is_refused() {
     let node = without(with_data_pool(), "sda");
     change(&node, |server, machine| server.encrypt(machine, 1));
