@@ -315,7 +315,7 @@ impl Server {
                     let used = (!disk.partitions.is_empty()).then_some("partitions");
                     json!({"devpath": format!("/dev/{name}"), "size": disk.size, "used": used})
                 };
-                text = Value::from_iter(self.disks.iter().map(entry)).to_string();
+                text = self.disks.iter().map(entry).collect::<Value>().to_string();
             }
             ("wipefs", [.., path]) if !self.disks[&locate(machine, path).0].partitions.is_empty() => {
                 text.push_str("gpt\n")
