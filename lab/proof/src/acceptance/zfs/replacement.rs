@@ -98,7 +98,8 @@ impl<'a> Subject<'a> {
     }
 
     fn ensure_silent(&self, label: &str) -> Result<()> {
-        let output = self.play("check.yml", label).succeed()?.output;
+        // On a busy host, the emulated CPU can be too slow for the timeouts of other checks.
+        let output = wait::until_ok("check succeeds", || self.play("check.yml", label).succeed())?.output;
         ensure!(!output.contains("[zfs-"), "check has a finding about ZFS: {output}");
         Ok(())
     }
