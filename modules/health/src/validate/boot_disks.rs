@@ -127,7 +127,10 @@ impl Survey<'_> {
         let mode = if self.uses_efi_grub { " grub" } else { "" };
         match partition.content.as_deref() {
             Some("vfat") => format!("run \"proxmox-boot-tool init {path}{mode}\""),
-            _ => format!("run \"proxmox-boot-tool format {path} && proxmox-boot-tool init {path}{mode}\""),
+            // init takes the file system from udev, which may not have seen it yet.
+            _ => format!(
+                "run \"proxmox-boot-tool format {path} && udevadm trigger --settle {path} && proxmox-boot-tool init {path}{mode}\""
+            ),
         }
     }
 }
