@@ -28,8 +28,9 @@
         summary:
           modules: [sddc.pve.pve_zfs, sddc.pve.pve_zfs_replace]
           state: "{{ 'no node has pool ' ~ pve_zfs_pool ~ ': list the disks in pve_zfs_disks' if __pve_zfs_sets_up and not __pve_zfs_nodes else '' }}"
-          next: "{{ (__pve_zfs_next + ([__pve_zfs_left_out ~ '. To include a node, list its disks in pve_zfs_disks.'] if __pve_zfs_left_out else [])) | join(' ') }}"
+          next: "{{ [__pve_zfs_next, __pve_zfs_inclusion] | select | join(' ') }}"
       vars:
         __pve_zfs_left_out: "{{ __pve_zfs_plans | rejectattr('has_pool') | map(attribute='msg') | join('; ') if __pve_zfs_sets_up else '' }}"
-        __pve_zfs_next: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_zfs_replaced.next')).values() | flatten }}"
+        __pve_zfs_next: "{{ (ansible_play_hosts | sddc.pve.collect(hostvars, '__pve_zfs_replaced.next')).values() | flatten | join(' ') }}"
+        __pve_zfs_inclusion: "{{ __pve_zfs_left_out ~ '. To include a node, list its disks in pve_zfs_disks.' if __pve_zfs_left_out else '' }}"
       run_once: true
