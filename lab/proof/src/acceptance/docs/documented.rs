@@ -111,7 +111,7 @@ const CHANGES: &[DocumentedCommand] = &[
     DocumentedCommand {
         command: "ansible-playbook -i hosts.ini sddc.pve.ha --check --diff",
         prepare: |reader| {
-            // The page on removing nodes instructs the reader to do this.
+            // The procedure for retiring a node instructs the reader to do this.
             reader.user.run(&format!("sed -i '/^{}$/d' hosts.ini", reader.nodes[3]))?;
             reader.ctx.sh(reader.nodes[0], DEFINE_STORAGES)?;
             reader.ctx.sh(reader.nodes[0], CREATE_CONTAINER)?;
@@ -206,10 +206,6 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
     ("ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_rotate=ansible", "day-after"),
     ("ansible-playbook -i hosts.ini sddc.pve.access -e pve_access_revoke=ansible", "day-after"),
     ("ansible-playbook -i hosts.ini sddc.pve.datacenter", "day-after"),
-    (
-        "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4 -e pve_ignore_checks=ceph-services",
-        "ceph-leaves",
-    ),
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1", "provision"),
     ("ansible-playbook -i hosts.ini sddc.pve.provision -e pve_reinstall=node1,node2,node3", "provision"),
 ];
@@ -218,7 +214,11 @@ const RUN_BY_OTHER_SCENARIOS: &[(&str, &str)] = &[
 /// and run the command.
 #[cfg(test)]
 const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
-    ("A node is missing", "ansible-playbook -i hosts.ini sddc.pve.check", &["health"]),
+    (
+        "A node is missing, permanently lost or reinstalled",
+        "ansible-playbook -i hosts.ini sddc.pve.check",
+        &["health"],
+    ),
     (
         "There is no quorum, and `/etc/pve` is read-only on every node",
         "ansible-playbook -i hosts.ini sddc.pve.recover",
@@ -268,11 +268,7 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_keys=daemons",
         &["ceph-next"],
     ),
-    (
-        "A Ceph disk has failed",
-        "ansible-playbook -i hosts.ini sddc.pve.ceph -e pve_ceph_replace=3",
-        &["ceph-faults"],
-    ),
+    ("A disk has failed", "ansible-playbook -i hosts.ini sddc.pve.check", &["ceph-faults", "zfs-replace"]),
     ("An update stopped partway through", "ansible-playbook -i hosts.ini sddc.pve.update", &["update"]),
     ("An upgrade stopped partway through", "ansible-playbook -i hosts.ini sddc.pve.upgrade", &["major"]),
     (
@@ -284,21 +280,6 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         "A certificate has expired, or nodes reject each other's host keys",
         "ansible-playbook -i hosts.ini sddc.pve.trust",
         &["trust"],
-    ),
-    (
-        "A member needs a new address",
-        "ansible-playbook -i hosts.ini sddc.pve.readdress",
-        &["monitoring-follows"],
-    ),
-    (
-        "A node is permanently lost",
-        "ansible-playbook -i hosts.ini sddc.pve.remove -e pve_remove=node4",
-        &["remove"],
-    ),
-    (
-        "A node was reinstalled under its old name",
-        "ansible-playbook -i hosts.ini sddc.pve.reinstate -e pve_reinstate=node3",
-        &["reinstate", "reinstate-ceph"],
     ),
     (
         "So many nodes are permanently lost that the others have no quorum",
@@ -315,12 +296,6 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         "ansible-playbook -i hosts.ini sddc.pve.restore -e pve_archive=FILE -e pve_restore_only=101",
         &["restore"],
     ),
-    (
-        "An archive is refused because it is damaged, too large or from another cluster",
-        "None: use another archive",
-        &["restore"],
-    ),
-    ("A power outage is imminent", "ansible-playbook -i hosts.ini sddc.pve.shutdown", &["cold-start"]),
     (
         "Guests do not start after a shutdown or a restore",
         "ansible-playbook -i hosts.ini sddc.pve.start",
