@@ -17,6 +17,7 @@ use crate::lab::LINKS;
 
 const PAGE: &str = "docs/awx.md";
 const PAGE_IMAGE: &str = "sddc-pve-ee";
+const PREVIEW_OPTION: &str = "--cmdline=--check";
 const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 const BACKUP_PLAYBOOK: &str = "- ansible.builtin.import_playbook: sddc.pve.backup\n";
 
@@ -72,6 +73,10 @@ impl Job<'_, '_> {
         fs::copy(self.ctx.project.lab().join("id_ed25519"), self.dir.join("env/ssh_key"))?;
         ensure_failed(&self.play("unknown-hosts", "site.yml", "")?, &["Host key verification failed"])?;
         fs::copy(self.ctx.project.lab().join("known_hosts"), self.dir.join("project/known_hosts"))?;
+        let before = self.ctx.baseline(&nodes)?;
+        let preview = self.play("preview", "site.yml", PREVIEW_OPTION)?;
+        ensure!(preview.is_success, "{}", command::tail(&preview.output));
+        self.ctx.ensure_unchanged(&before)?;
         let run = self.play("site", "site.yml", "")?;
         ensure!(run.is_success && run.output.contains(" is healthy."), "{}", command::tail(&run.output));
         self.ctx.await_healthy(&nodes)
@@ -111,7 +116,7 @@ impl Job<'_, '_> {
     fn play(&self, label: &str, playbook: &str, options: &str) -> Result<Run> {
         let (network, address) = (LINKS[0].network(), LINKS[0].address(200));
         self.documented(label, "ansible-runner ", |command| {
-            let command = command.replace("site.yml", playbook);
+            let command = command.replace("site.yml", playbook).replace(PREVIEW_OPTION, "");
             format!(
                 "{command} --container-option=--network={network} --container-option=--ip={address} {options}"
             )
