@@ -4,9 +4,11 @@
 use std::fmt;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::command::Cmd;
 use crate::project::Project;
 
 /// The file, relative to the root of the checkout.
@@ -41,6 +43,14 @@ pub struct Pass {
     pub date: String,
 }
 
+impl Pass {
+    /// Returns a pass of this version, today.
+    pub fn today() -> Result<Self> {
+        let date = Cmd::new("date").args(["--utc", "+%F"]).read()?.trim().to_owned();
+        Ok(Self { version: VERSION.to_owned(), date })
+    }
+}
+
 /// A result that does not count as a pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
@@ -51,6 +61,13 @@ pub enum Problem {
 }
 
 impl LongTest {
+    /// Records that the test has passed on the first attempt.
+    pub fn record_pass(&mut self, pass: Pass, duration: Duration) {
+        self.seconds = duration.as_secs().max(1);
+        self.last_pass = Some(pass);
+        self.problem = None;
+    }
+
     /// Returns whether the most recent run passed with this version. A release requires this of every test.
     pub fn is_current(&self, version: &str) -> bool {
         self.problem.is_none() && self.last_pass.as_ref().is_some_and(|pass| pass.version == version)

@@ -205,8 +205,7 @@ impl Run<'_> {
     }
 
     fn record(&self, job: &Job, verdict: Verdict) -> Result<()> {
-        let date = Cmd::new("date").args(["--utc", "+%F"]).read()?.trim().to_owned();
-        let pass = Pass { version: VERSION.to_owned(), date };
+        let pass = Pass::today()?;
         long_tests::update(self.project, &job.name, |test| verdict.record(test, pass))
     }
 

@@ -56,6 +56,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     }
 
     let archive = result::write(project, &dir, &found, &outcomes)?;
+    result::record(project, &outcomes)?;
     println!("\n{}\nAttach {} to your report.", result::table(&outcomes), archive.display());
     println!("Its logs show the names and addresses of the nodes, and a join token of the test cluster.");
     ensure!(!outcomes.iter().any(Outcome::has_failed), "a scenario has failed");

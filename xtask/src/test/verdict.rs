@@ -39,9 +39,7 @@ impl Verdict {
     /// Updates the record of a long test. `pass` is the version and date to record if the test passed.
     pub fn record(self, test: &mut LongTest, pass: Pass) {
         match self {
-            Verdict::Passed(elapsed) => {
-                (test.seconds, test.last_pass, test.problem) = (elapsed.as_secs().max(1), Some(pass), None);
-            }
+            Verdict::Passed(elapsed) => test.record_pass(pass, elapsed),
             Verdict::Flaky => test.problem = Some(Problem::Flaky),
             Verdict::Failed => test.problem = Some(Problem::Failed),
             Verdict::NotRun => {}

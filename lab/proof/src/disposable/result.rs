@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use xtask::command::Cmd;
 use xtask::duration::format_duration;
-use xtask::long_tests::VERSION;
+use xtask::long_tests::{self, Pass, VERSION};
 use xtask::project::Project;
 
 use super::hosts::Host;
@@ -20,14 +20,14 @@ pub struct Outcome {
 
 #[derive(PartialEq)]
 enum Verdict {
-    Passed,
+    Passed(Duration),
     Failed,
     NotRun,
 }
 
 impl Outcome {
     pub fn passed(scenario: &'static str, duration: Duration) -> Self {
-        Self { scenario, verdict: Verdict::Passed, detail: format_duration(duration) }
+        Self { scenario, verdict: Verdict::Passed(duration), detail: format_duration(duration) }
     }
 
     pub fn failed(scenario: &'static str, reason: &str) -> Self {
@@ -43,10 +43,21 @@ impl Outcome {
     }
 }
 
+/// Records the scenarios that have passed in the list of long tests, so that a release need not repeat them.
+pub fn record(project: &Project, outcomes: &[Outcome]) -> Result<()> {
+    for outcome in outcomes {
+        if let Verdict::Passed(duration) = outcome.verdict {
+            let pass = Pass::today()?;
+            long_tests::update(project, outcome.scenario, |test| test.record_pass(pass, duration))?;
+        }
+    }
+    Ok(())
+}
+
 pub fn table(outcomes: &[Outcome]) -> String {
     let row = |outcome: &Outcome| {
         let verdict = match outcome.verdict {
-            Verdict::Passed => "passed",
+            Verdict::Passed(_) => "passed",
             Verdict::Failed => "FAILED",
             Verdict::NotRun => "not run",
         };
@@ -59,13 +70,12 @@ pub fn table(outcomes: &[Outcome]) -> String {
 pub fn write(project: &Project, dir: &Path, hosts: &[Host], outcomes: &[Outcome]) -> Result<PathBuf> {
     let git = Cmd::new("git").args(["describe", "--always", "--dirty", "--exclude=*"]).dir(project.root());
     let commit = git.read().unwrap_or_else(|_| "unknown".to_owned());
-    let date = Cmd::new("date").args(["-u", "+%F"]).read()?;
     let systems: String =
         hosts.iter().map(|host| format!("- {}: {}\n", host.name(), host.system())).collect();
     let summary = format!(
         "# sddc.pve {VERSION} (commit {}), {}\n\n## Scenarios\n\n{}\n## Hosts\n\n{systems}",
         commit.trim(),
-        date.trim(),
+        Pass::today()?.date,
         table(outcomes)
     );
     fs::write(dir.join("result.md"), summary)?;
