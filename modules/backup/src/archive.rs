@@ -15,6 +15,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use formats::base64;
 use formats::corosync_conf::CorosyncConf;
+use formats::plural;
 use host::SecretString;
 use serde::{Deserialize, Serialize};
 use tar::{EntryType, Header};
@@ -259,8 +260,8 @@ impl Archive {
         let Manifest { cluster, created, .. } = &self.manifest;
         let members = self.conf()?.nodes().into_iter().map(|node| node.name).collect::<Vec<_>>().join(", ");
         Ok(format!(
-            "cluster {cluster:?} as of {created}, with {members} and the configuration of {} guests, but no guest disks",
-            self.guests().len()
+            "cluster {cluster:?} as of {created}, with {members} and the configuration of {}, but no guest disks",
+            plural::count(self.guests().len(), "guest")
         ))
     }
 }

@@ -9,6 +9,7 @@ use formats::check::Check;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
+use formats::plural;
 use formats::replication::Job;
 use formats::{timeouts, votequorum};
 use host::Node;
@@ -153,9 +154,9 @@ fn votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let nodes = conf.nodes();
     let (node_votes, device_votes) = (votequorum::votes(&nodes), conf.qdevice_votes());
     let message = format!(
-        "{} votes: {node_votes} from {} nodes, {device_votes} from a quorum device",
-        node_votes + device_votes,
-        nodes.len()
+        "{}: {node_votes} from {}, {device_votes} from a quorum device",
+        plural::count(node_votes + device_votes, "vote"),
+        plural::count(nodes.len(), "node")
     );
     if node_votes + device_votes < 3 || nodes.len() < 2 {
         return Finding::failed(message, "add a node (sddc.pve.site) or a quorum device (sddc.pve.qdevice)");

@@ -38,6 +38,7 @@ pub mod options_file;
 pub mod package;
 pub mod package_version;
 pub mod pasted_text;
+pub mod plural;
 pub mod pmxcfs;
 pub mod processor;
 pub mod property_string;

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use formats::plural;
 use formats::root_keys;
 use host::{Cmd, FileMode, Node, WriteOutcome};
 
@@ -199,7 +200,7 @@ fn keep_keys_except(node: &Node, other_keys: &str, excluded_keys: &[String]) -> 
     text.push_str(&missing_text);
     node.create_private_dir("/root/.ssh")?;
     node.write(OWN_KEYS, text.as_bytes(), FileMode::Private)?;
-    Ok(format!("{} authorised in {OWN_KEYS}{drop_in_note}", plural(missing.len(), "key")))
+    Ok(format!("{} authorised in {OWN_KEYS}{drop_in_note}", plural::count(missing.len(), "key")))
 }
 
 /// Returns the key lines that are in `authorised` but not in `local_keys`. The node's own key is skipped: Proxmox VE
@@ -284,10 +285,6 @@ fn read_through_link(node: &Node, path: &str) -> anyhow::Result<String> {
     let target =
         target.and_then(|target| target.to_str().filter(|text| text.starts_with('/')).map(str::to_owned));
     Ok(node.read(target.as_deref().unwrap_or(path))?.unwrap_or_default())
-}
-
-fn plural(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Expands the tokens in an `AuthorizedKeysFile` value for root, and makes the path absolute (sshd_config(5), TOKENS).

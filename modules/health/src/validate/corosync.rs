@@ -3,6 +3,7 @@
 use formats::corosync_conf::{CorosyncConf, LOCAL_CONF};
 use formats::facts::Service;
 use formats::finding::Finding;
+use formats::plural;
 use repair::qdevice;
 use tools::{quorumtool, services};
 
@@ -97,7 +98,7 @@ pub(super) fn qdevice_votes(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     if !unit.values().all(Service::is_enabled) {
         return Finding::failed("corosync-qdevice does not start at boot", hint);
     }
-    Finding::passed(format!("{} votes", conf.qdevice_votes()))
+    Finding::passed(plural::count(conf.qdevice_votes(), "vote"))
 }
 
 pub(super) fn config_current(subject: &Subject<'_>) -> anyhow::Result<Finding> {

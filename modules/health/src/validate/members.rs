@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use formats::facts::{ClusterConfig, NodeFacts};
 use formats::finding::Finding;
+use formats::plural;
 
 use super::{Expected, RECOVER, Subject};
 
@@ -95,7 +96,9 @@ pub(super) fn complete(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     }
     let offline_names: Vec<&str> = offline().collect();
     match (problems.is_empty(), offline_names.is_empty()) {
-        (true, true) => return Finding::passed(format!("{} nodes, all online", configured_names.len())),
+        (true, true) => {
+            return Finding::passed(format!("{}, all online", plural::count(configured_names.len(), "node")));
+        }
         (true, false) => {
             return Finding::warned(
                 format!("offline as expected: {}", offline_names.join(", ")),
@@ -164,7 +167,11 @@ pub(super) fn links_connected(subject: &Subject<'_>) -> anyhow::Result<Finding> 
         }
     }
     if problems.is_empty() {
-        return Finding::passed(format!("{} links to {} nodes", expected.len(), others.len()));
+        return Finding::passed(format!(
+            "{} to {}",
+            plural::count(expected.len(), "link"),
+            plural::count(others.len(), "node")
+        ));
     }
     if has_foreign_address {
         return Finding::failed(problems.join("; "), RECOVER);

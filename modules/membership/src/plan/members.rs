@@ -8,6 +8,7 @@ use formats::corosync_conf::CorosyncConf;
 use formats::facts::{ClusterConfig, ClusterNode, ClusterState, NodeFacts, Quorum};
 use formats::inventory::DesiredNode;
 use formats::network::addresses_equal;
+use formats::plural;
 use repair::recovery::separate_clusters;
 
 use super::{Action, Decision, Decisions, Request, refusal};
@@ -268,7 +269,10 @@ pub(super) fn difference(node: &DesiredNode, entry: &ClusterNode) -> Option<Stri
         ));
     }
     let votes = node.votes.filter(|votes| *votes != entry.votes)?;
-    Some(format!("it has {} votes in the cluster, but {votes} in the inventory", entry.votes))
+    Some(format!(
+        "it has {} in the cluster, but {votes} in the inventory",
+        plural::count(entry.votes, "vote")
+    ))
 }
 
 /// Whether the node has the same links in the inventory and in the cluster. A manually created cluster may use names as

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use formats::facts::{ClusterConfig, ClusterState, NodeFacts};
 use formats::inventory::DesiredNode;
+use formats::plural;
 
 use super::cluster::is_quorate;
 use super::{Action, Command, Problem};
@@ -98,8 +99,7 @@ impl Cluster<'_> {
         let guests = match self.guest_count() {
             0 if !self.uninspected(nodes).is_empty() => "guests unknown".to_owned(),
             0 => "no guests".to_owned(),
-            1 => "1 guest".to_owned(),
-            count => format!("{count} guests"),
+            count => plural::count(count, "guest"),
         };
         format!("{} ({guests})", self.name())
     }

@@ -12,6 +12,7 @@ use formats::facts::{ClusterState, NodeFacts};
 use formats::finding::{Finding, Severity};
 use formats::inventory::DesiredNode;
 use formats::inventory::hosts::{self, Host};
+use formats::plural;
 use host::{Deadline, Node};
 use serde_json::{Map, Value, json};
 use tools::names;
@@ -167,8 +168,7 @@ fn predict(
 
 /// Describes the size of the cluster, for example `3 nodes, 3 of 3 votes`.
 fn describe_size(observations: &[NodeObservation]) -> String {
-    let nodes =
-        if observations.len() == 1 { "1 node".to_owned() } else { format!("{} nodes", observations.len()) };
+    let nodes = plural::count(observations.len(), "node");
     let quorum = observations.iter().find_map(|node| node.facts.as_ref()?.quorum.as_ref());
     match quorum {
         Some(quorum) => format!("{nodes}, {} of {} votes", quorum.total_votes, quorum.expected_votes),

@@ -10,6 +10,7 @@ use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::Context;
 use formats::corosync_conf::CorosyncConf;
 use formats::facts::ClusterConfig;
+use formats::plural;
 use host::Node;
 use observe::gather::gather;
 use serde_json::{Map, Value, json};
@@ -54,7 +55,7 @@ pub fn run(node: &Node, args: Args, _check_mode: bool) -> ModuleResult<Output> {
         describe_ceph(node, cluster, &mut writer, timeout)?;
     }
     describe_ha(&ha::Config::read(node)?, &mut writer);
-    let msg = format!("cluster {} has {} nodes", cluster.name, cluster.nodes.len());
+    let msg = format!("cluster {} has {}", cluster.name, plural::count(cluster.nodes.len(), "node"));
     let outcome = Outcome::unchanged(msg).returning(Output { inventory: writer.content });
     Ok(Outcome { warnings: writer.omissions, ..outcome })
 }

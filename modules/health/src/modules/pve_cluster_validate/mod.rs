@@ -167,7 +167,7 @@ mod tests {
         let result = fields(run_module(run, &fake.node(), &call));
         assert_eq!(
             result["msg"],
-            "cluster \"oracle\" has 1 members, all online: 18 checks passed on \"pve1\""
+            "cluster \"oracle\" has 1 member, all online: 18 checks passed on \"pve1\""
         );
         assert_eq!(
             (&result["ok"], &result["looks"], &result["changed"]),
@@ -248,7 +248,7 @@ mod tests {
             result["msg"].as_str().unwrap().to_owned()
         };
         assert!(message(json!(["pve1", "pve2"])).starts_with("done\ncluster \"oracle\" is not healthy"));
-        assert!(message(json!(["pve1"])).starts_with("cluster \"oracle\" has 1 members"));
+        assert!(message(json!(["pve1"])).starts_with("cluster \"oracle\" has 1 member,"));
     }
 
     #[test]

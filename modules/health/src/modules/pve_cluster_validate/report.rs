@@ -2,6 +2,7 @@
 
 use ansible_module::{Failure, ModuleResult, Outcome};
 use formats::finding::{Status, fatal_lines, unaccepted_warning_lines};
+use formats::plural;
 use module_support::steps::Timing;
 
 use super::spec::{Args, Output};
@@ -63,7 +64,8 @@ fn summary(inspection: &Inspection) -> String {
     let all_online = conf_nodes.into_iter().all(|node| node.online == Some(true));
     let online = if all_online { "all online" } else { "but not all nodes are online" };
     format!(
-        "cluster {cluster:?} has {members} members, {online}: {passed} checks passed on {:?}",
+        "cluster {cluster:?} has {}, {online}: {passed} checks passed on {:?}",
+        plural::count(members, "member"),
         inspection.facts.node
     )
 }

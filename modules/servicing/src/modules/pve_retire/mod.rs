@@ -9,6 +9,7 @@ use std::time::Duration;
 use ansible_module::{Module, ModuleResult, Outcome};
 use anyhow::{Context, ensure};
 use formats::inventory::is_node_name;
+use formats::plural;
 use formats::replication::Job;
 use ha::replacement::{self, Departure, Replacements};
 use host::{Deadline, Node, Progress};
@@ -161,18 +162,15 @@ fn replicate(
     }
     let changes =
         [(resume.added, "added"), (resume.removed, "removed")].into_iter().filter(|(number, _)| *number > 0);
-    let changes: Vec<String> =
-        changes.map(|(number, verb)| format!("{} {verb}", count(number, "replication job"))).collect();
+    let changes: Vec<String> = changes
+        .map(|(number, verb)| format!("{} {verb}", plural::count(number, "replication job")))
+        .collect();
     let msg = if changes.is_empty() {
         "the replication jobs need no change".to_owned()
     } else {
         changes.join(", ")
     };
     Ok(Outcome::new(!changes.is_empty(), msg).returning(Output::default()))
-}
-
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// Returns the number of jobs.
@@ -235,7 +233,8 @@ fn follow(mut session: Session<'_, Output>, args: &Args, id: &str) -> ModuleResu
     match session.follow::<Request>(id, args.interim.map_or(Duration::MAX, Duration::from_secs))? {
         Progress::Done(result) => {
             let report = result.moved;
-            let msg = format!("{} left {}", count(report.len(), "guest"), names::own_name(session.node)?);
+            let msg =
+                format!("{} left {}", plural::count(report.len(), "guest"), names::own_name(session.node)?);
             Ok(session.outcome(true, msg).returning(Output { report: Some(report), ..Output::default() }))
         }
         Progress::Pending(step) => {

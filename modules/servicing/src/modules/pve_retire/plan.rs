@@ -4,6 +4,7 @@ use ansible_module::{Diff, ModuleResult};
 use formats::encoding::decode;
 use formats::finding::Finding;
 use formats::jobs::Selection;
+use formats::plural;
 use formats::replication::JOBS;
 use ha::eligibility;
 use ha::replacement::Replacements;
@@ -11,7 +12,7 @@ use host::Node;
 use module_support::session::Session;
 
 use super::spec::{Args, Output};
-use super::{Cluster, REPLICATION, count};
+use super::{Cluster, REPLICATION};
 use crate::maintenance::retirement::{self, Move, Placement};
 
 /// ID of the check for guests that a backup job would no longer cover.
@@ -52,10 +53,10 @@ pub(super) fn preview(
     let msg = if report.is_empty() {
         "no guest or replica has to be moved".to_owned()
     } else {
-        let guests = count(placement.moves.len(), "guest");
+        let guests = plural::count(placement.moves.len(), "guest");
         format!(
             "{guests} would move, and {} would be added",
-            count(replacements.new_jobs().len(), "replication job")
+            plural::count(replacements.new_jobs().len(), "replication job")
         )
     };
     let mut outcome = session.outcome(!report.is_empty(), msg);
