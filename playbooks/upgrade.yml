@@ -27,12 +27,15 @@
         step: show_summary
         summary:
           changes:
+            - "{{ 'interrupted upgrade finished on ' ~ __pve_continued | join(', ') if __pve_continued else '' }}"
             - "{{ 'Ceph upgraded to release ' ~ (__pve_upgrade_plan.ceph | last).to if __pve_upgrade_plan.ceph else '' }}"
             - "{{ 'nodes upgraded in this order: ' ~ __pve_upgrade_plan.order | join(', ') if __pve_upgrade_plan.order else '' }}"
           next: >-
             {{ ['Run sddc.pve.upgrade for the remaining nodes.' if __pve_upgrade_plan.order and not __pve_upgrade_plan.is_last else '',
             'Still in maintenance, as before: ' ~ __pve_kept | join(', ') ~ '.' if __pve_kept else ''] | select | join(' ') }}
       vars:
+        __pve_continued: >-
+          {{ __pve_inventory.host_of | sddc.pve.collect(hostvars, '__pve_upgrade_remaining_steps') | reject('in', __pve_upgrade_plan.order) | list }}
         __pve_kept: >-
           {{ __pve_inventory.host_of | sddc.pve.collect(hostvars, '__pve_readiness.stays_in_maintenance') | dict2items | selectattr('value')
           | map(attribute='key') }}

@@ -128,7 +128,7 @@
     msg: "{{ __pve_manual_steps | to_nice_yaml(width=1000) if __pve_is_yaml else __pve_manual_steps }}"
   vars:
     __pve_manual_steps: >-
-      {{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_upgrade_remaining_steps')
+      {{ __pve_host_of | sddc.pve.collect(hostvars, '__pve_upgrade_remaining_steps') | dict2items | selectattr('value') | items2dict
       | combine({'the cluster': __pve_completed.left | default(['Upgrade the remaining nodes soon to avoid running mixed releases for long.'])}) }}
   run_once: true
   when: not ansible_check_mode and __pve_upgrade_only_ceph == ''

@@ -90,6 +90,7 @@ fn full_upgrade(ctx: &ScenarioContext<'_>) -> Result<()> {
             "the only way to roll back is to reinstall the node",
             "Deprecated config",
             "Force a reload of the web interface",
+            "interrupted upgrade finished on pve2; nodes upgraded in this order: pve3",
         ];
         ensure_outcome(&upgrade(&ctx, "rest", &[])?, true, &fragments)
     })?;
