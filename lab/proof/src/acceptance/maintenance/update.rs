@@ -172,10 +172,10 @@ fn with_guests(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
 
     let run = ensure_available_during(ctx, nodes, || ctx.play("update.yml", "rolling").succeed())?;
     println!("  three nodes updated in {:.0} s", run.elapsed.as_secs_f64());
-    // The nodes are queried once at the start, and three times for each node: before its guests leave, before its
-    // reboot, and before the guests return.
+    // The nodes are queried once at the start, once for the forecast in the summary, and three times for each node:
+    // before its guests leave, before its reboot, and before the guests return.
     let queries = run.output.matches("inventory : Gather each node's capacity for guests").count();
-    ensure_eq("number of capacity queries", &10, &queries)?;
+    ensure_eq("number of capacity queries", &11, &queries)?;
     ensure_version(ctx, nodes, "3")?;
     for (node, before) in nodes.iter().zip(&boot_times) {
         ensure!(ctx.sh(*node, PRINT_BOOT_TIME)? != *before, "{node} was not rebooted");
