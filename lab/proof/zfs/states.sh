@@ -23,6 +23,17 @@ write_to_guests() {
     dd status=none if=/dev/urandom of="/tank/subvol-101-disk-0/file$1" bs=1M count="$1"
 }
 
+# Runs a zpool command that partitions whole disks. On a busy host, it can lose a race with udev.
+partitioning() {
+    local command=$1 _
+    shift
+    for _ in 1 2 3; do
+        ! zpool "$command" -f "$@" || return 0
+        udevadm settle
+    done
+    return 1
+}
+
 await_volume() { udevadm wait --timeout=120 /dev/zvol/tank/vm-100-disk-0; }
 
 # Makes the next `zpool create` fail after it has partitioned the disks, as it sometimes does on a busy node.
@@ -127,7 +138,7 @@ fill() {
 add_special_disks() {
     rm /tank/file
     zfs destroy tank/reserved
-    zpool add tank log "${disk}3" cache "${disk}4" spare "${disk}5"
+    partitioning add tank log "${disk}3" cache "${disk}4" spare "${disk}5"
     record special-disks
     zpool remove tank "${disk}3" "${disk}4" "${disk}5"
 }
@@ -163,7 +174,7 @@ abandon() {
 }
 
 lose_log() {
-    zpool add -f tank log "${disk}4"
+    partitioning add tank log "${disk}4"
     without_disk 4
     record missing-log 'zpool import' 'zdb -l /dev/vdb1'
 }
@@ -175,7 +186,7 @@ record_import_without_log() {
 
 # The second disk goes missing, and the spare takes over.
 use_spare() {
-    zpool add -f tank spare "${disk}5"
+    partitioning add tank spare "${disk}5"
     without_disk 2
     record exported-with-spare 'zpool import' 'zdb -l /dev/vdb1'
     zpool import tank
@@ -188,7 +199,7 @@ use_spare() {
 # The second disk is replaced by the third, and the node is lost before that has finished.
 abandon_replacement() {
     pause_resilver
-    zpool replace -f tank "${disk}2-part1" "${disk}3"
+    partitioning replace tank "${disk}2-part1" "${disk}3"
     until zpool status tank | grep -q 'resilver in progress'; do sleep 0.2; done
     record replacing
     abandon tank 0x0000000c
@@ -203,7 +214,7 @@ restore_mirror() {
     zpool remove tank "${disk}5"
     plug 2
     zpool labelclear -f "${disk}2-part1"
-    zpool replace -w -f tank "${disk}3" "${disk}2"
+    partitioning replace -w tank "${disk}3" "${disk}2"
 }
 
 forget_pool() {
@@ -264,7 +275,7 @@ start_writing() {
 
 # lose_disk_to_spare DISK SPARE
 lose_disk_to_spare() {
-    zpool add tank spare "$disk$2"
+    partitioning add tank spare "$disk$2"
     unplug "$1"
     until zpool status tank | grep -q "disk$1 *\(REMOVED\|FAULTED\|UNAVAIL\)"; do zpool sync tank; done
     # The event daemon may be the first to bring in the spare.

@@ -20,9 +20,14 @@ pub(crate) const CREATION_ATTEMPTS: usize = 3;
 /// Returns whether ZFS has failed because udev, on a busy node, was still working on the partitions that ZFS had just made.
 /// The disks were empty until then, so those partitions are removed for the next attempt.
 pub(crate) fn has_lost_race_with_udev(output: &str) -> bool {
-    ["one or more devices is currently unavailable", "failed to detect device partitions"]
-        .iter()
-        .any(|error| output.contains(error))
+    // ZFS prints the last message if the partition's link is missing when the kernel opens it.
+    [
+        "one or more devices is currently unavailable",
+        "failed to detect device partitions",
+        "no such pool or dataset",
+    ]
+    .iter()
+    .any(|error| output.contains(error))
 }
 
 /// What happens to the pool.

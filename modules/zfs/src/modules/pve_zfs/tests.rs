@@ -159,9 +159,11 @@ fn a_run_that_is_killed_at_any_point_is_finished_by_the_next() {
 
 #[test]
 fn only_a_creation_that_has_lost_the_race_with_udev_is_wiped_and_repeated() {
-    for (error, is_repeated) in
-        [("one or more devices is currently unavailable", true), ("already in use", false)]
-    {
+    for (error, is_repeated) in [
+        ("one or more devices is currently unavailable", true),
+        ("no such pool or dataset", true),
+        ("already in use", false),
+    ] {
         let (fake, mut is_first) = (node_with(None), true);
         fake.on(move |machine, cmd| {
             let fails = cmd.line().contains("disks/zfs") && std::mem::take(&mut is_first);
