@@ -1,4 +1,4 @@
-# Functions with which the scenario `zfs` replays generated histories. A write is a file, or a sector of a volume, with its number.
+# Functions with which the scenario `zfs-histories` replays generated histories. A write is a file, or a sector of a volume, with its number.
 set -uo pipefail
 errors=/root/history.errors
 

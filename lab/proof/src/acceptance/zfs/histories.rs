@@ -4,8 +4,19 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, bail, ensure};
+use lab_nodes::image::Kind as Image;
 use replication_model::zfs::{Command, Dataset, Place, Zfs};
 use replication_model::{Cluster, History, Kind, NODES};
+
+use crate::acceptance::Scenario;
+use crate::acceptance::context::ScenarioContext;
+use crate::lab::Machine;
+
+pub(super) const SCENARIOS: &[Scenario] = &[Scenario {
+    name: "zfs-histories",
+    description: "the model of ZFS and OpenZFS agree on generated histories of writes, snapshots and transfers",
+    run: replay,
+}];
 
 const HISTORIES: usize = 36;
 /// The shell functions that the replay uses.
@@ -22,8 +33,7 @@ enum Effect {
     SkipsSnapshot,
 }
 
-/// Replays the histories with `sh`, which runs a command on a host with OpenZFS and returns its output.
-pub(crate) fn replay(sh: impl Fn(&str) -> Result<String>) -> Result<()> {
+fn replay(ctx: &ScenarioContext<'_>) -> Result<()> {
     let situation = |cluster: &Cluster| Some((cluster.guest.kind, effects(cluster)));
     let mut histories = History::sample(1, 3000, 1, situation);
     histories.sort_by_key(|history| history.play().zfs.log.len());
@@ -31,7 +41,8 @@ pub(crate) fn replay(sh: impl Fn(&str) -> Result<String>) -> Result<()> {
     let covered: BTreeSet<Effect> = histories.iter().flat_map(|history| effects(&history.play())).collect();
     ensure!(histories.len() == HISTORIES && covered.len() == 6, "the histories show only {covered:?}");
 
-    let run = |script: &str| sh(&format!("bash <<'SCRIPT'\n{FUNCTIONS}{script}\nSCRIPT"));
+    let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), Image::ZfsVirtualMachine, 0)?;
+    let run = |script: &str| machine.sh(&format!("bash <<'SCRIPT'\n{FUNCTIONS}{script}\nSCRIPT"));
     run("create_pool")?;
     for history in histories {
         let steps = steps(&history);

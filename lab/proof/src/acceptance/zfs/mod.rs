@@ -2,7 +2,7 @@
 //! records the output that the unit tests replay.
 
 pub(crate) mod failover;
-pub(crate) mod histories;
+mod histories;
 mod replacement;
 
 use std::{env, fs};
@@ -19,7 +19,8 @@ use crate::acceptance::preparation::recommended_commands::typed_by;
 use crate::lab::{Machine, Node};
 use lab_nodes::image::Kind;
 
-pub(super) const LISTS: &[&[Scenario]] = &[SCENARIOS, replacement::SCENARIOS, failover::SCENARIOS];
+pub(super) const LISTS: &[&[Scenario]] =
+    &[SCENARIOS, histories::SCENARIOS, replacement::SCENARIOS, failover::SCENARIOS];
 
 pub(crate) const SCENARIOS: &[Scenario] = &[Scenario {
     name: "zfs",
@@ -55,7 +56,6 @@ fn example<'a>(ctx: &'a ScenarioContext<'_>, module: &str, changes: &[(&str, &st
 fn pool(ctx: &ScenarioContext<'_>) -> Result<()> {
     let node = Node::first(1)[0];
     let machine = Machine::boot(ctx.project, ctx.dir().join("machine"), Kind::ZfsVirtualMachine, 5)?;
-    crate::acceptance::zfs::histories::replay(|command| machine.sh(command))?;
     let inventory = machine.inventory()?;
     let play = |playbook: &str, label: &str, variables: &Value| {
         ctx.play(playbook, label).inventory(inventory.clone()).args(["-e", &variables.to_string()])
