@@ -106,7 +106,12 @@ impl<'a> Subject<'a> {
 
     /// Follows the advice of `check` and then of the preview, and returns the options that replace the failed disk.
     fn follow_advice(&self, label: &str, old: u8) -> Result<[String; 2]> {
-        let check = self.play("check.yml", &format!("{label}-check")).run()?;
+        // A spare may be resilvered more than once, and meanwhile the advice is to wait.
+        let check = wait::until_ok("no resilver is running", || {
+            let check = self.play("check.yml", &format!("{label}-check")).run()?;
+            ensure!(!check.output.contains("zfs-resilver"), "{}", check.output);
+            Ok(check)
+        })?;
         ensure_failed(&check, &["is DEGRADED"])?;
         ensure_shown(&check, &[&format!("(serial number pve1-disk{old})")])?;
         ensure!(!check.output.contains("zfs-boot"), "the missing disk is reported twice: {}", check.output);
