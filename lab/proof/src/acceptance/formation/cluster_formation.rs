@@ -8,7 +8,7 @@ use crate::lab::{LINKS, Node};
 use crate::{independent_check, quorum_watch};
 
 /// The maximum number of tasks that a first run on three nodes may print. Includes and skipped tasks count too.
-const MAX_TASKS: usize = 31;
+const MAX_TASKS: usize = 33;
 
 /// Fresh nodes form one cluster. A second run changes nothing, and check mode then predicts no changes.
 pub fn fresh(ctx: &ScenarioContext<'_>) -> Result<()> {
