@@ -86,7 +86,7 @@ argument_specs:
         type: list
         elements: str
         choices: [ceph-nodes, ceph-reinstalled, ceph-networks, ceph-clocks, ceph-memory, ceph-hosts, ceph-short-pools,
-                  ceph-staged-keys, ceph-encryption]
+                  ceph-successors, ceph-staged-keys, ceph-encryption]
         default: []
         description: IDs of the checks that are allowed to fail.
       pve_ceph_timeout:

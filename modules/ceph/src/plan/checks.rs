@@ -1,6 +1,6 @@
 //! The checks that run on the Ceph plan before anything is changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use formats::ceph::{CephFacts, Status};
 use formats::check::Check;
@@ -64,6 +64,13 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "Pools without a requested size, such as the one that Ceph creates for its managers, can also become healthy.",
         "Add disks on more nodes, or reduce the number of replicas with `pveceph pool set POOL --size N`.",
         undersized_pool_check,
+    ),
+    Check::warning(
+        "ceph-successors",
+        "If another node can take over the monitor, manager or metadata server of a drained node, it does.",
+        "In `pve_ceph_monitors`, `pve_ceph_managers` and `pve_ceph_metadata_servers`, replace the drained node with \
+         another one.",
+        successors,
     ),
     Check::error(
         "ceph-staged-keys",
@@ -418,6 +425,37 @@ fn undersized_pool_check(
              run"
         ),
     )
+}
+
+/// Reports the daemons of drained nodes that are not replaced because the user has listed the nodes for such daemons.
+fn successors(&Subject { desired, plan, .. }: &Subject<'_>) -> anyhow::Result<Finding> {
+    let Some(status) = desired.hosts.iter().find_map(|host| host.facts.as_ref()?.status.as_ref()) else {
+        return Finding::passed("");
+    };
+    let is_retained = |name: &&String| !desired.drain.contains(name);
+    let mut problems = Vec::new();
+    for (kind, variable, listed, existing) in [
+        (Service::Mon, "pve_ceph_monitors", &desired.monitors, &status.monitors),
+        (Service::Mgr, "pve_ceph_managers", &desired.managers, &status.managers),
+        (Service::Mds, "pve_ceph_metadata_servers", &desired.metadata_servers, &status.metadata_servers),
+    ] {
+        let is_planned = |name: &&String| plan.services.get(*name).is_some_and(|kinds| kinds.contains(&kind));
+        let names = || desired.hosts.iter().map(|host| &host.name).filter(is_retained);
+        let remaining: BTreeSet<&String> =
+            existing.iter().filter(is_retained).chain(names().filter(is_planned)).collect();
+        if listed.is_some()
+            && remaining.len() < existing.len()
+            && let Some(candidate) = names().find(|name| !remaining.contains(name))
+        {
+            problems.push(format!(
+                "the number of {}s drops from {} to {}, because {variable} names no successor such as {candidate}",
+                kind.display_name(),
+                existing.len(),
+                remaining.len()
+            ));
+        }
+    }
+    Finding::failed_if_any(&problems, "replace the drained node with another one in each of these variables")
 }
 
 /// Refuses new monitors during a key migration, because a new monitor may revoke a client's old key as soon as it sees

@@ -268,6 +268,24 @@ fn monitor_of_a_drained_node_is_moved_to_another_node() {
 }
 
 #[test]
+fn draining_a_listed_monitor_without_a_successor_is_reported() {
+    let warnings = |monitors: &[&str], drained: &str| {
+        let mut desired = running_cluster();
+        desired.monitors = Some(monitors.iter().map(|name| (*name).to_owned()).collect());
+        desired.drain = vec![drained.to_owned()];
+        formats::finding::warning_lines(&plan(&desired).checks).concat()
+    };
+    for monitors in [&["pve1", "pve2", "pve3"][..], &["pve1", "pve3"], &[]] {
+        let warning = warnings(monitors, "pve2");
+        let expected =
+            "monitors drops from 3 to 2, because pve_ceph_monitors names no successor such as pve4";
+        assert!(warning.contains(expected), "{warning}");
+    }
+    assert_eq!(warnings(&["pve1", "pve3", "pve4"], "pve2"), "");
+    assert_eq!(warnings(&["pve1", "pve2", "pve3"], "pve4"), "");
+}
+
+#[test]
 fn sizes_of_existing_pools_are_checked_before_any_node_is_drained() {
     let mut desired = running_cluster();
     for number in 0..4 {

@@ -61,7 +61,7 @@ pub struct Args {
     /// IDs of the checks whose failure is ignored.
     #[option(choices = [
         "ceph-nodes", "ceph-reinstalled", "ceph-networks", "ceph-clocks", "ceph-memory", "ceph-hosts", "ceph-short-pools",
-        "ceph-staged-keys", "ceph-encryption",
+        "ceph-successors", "ceph-staged-keys", "ceph-encryption",
     ])]
     #[option(default = [])]
     pub ignore: Vec<String>,
