@@ -269,6 +269,7 @@ const TROUBLESHOOTING_ROWS: &[(&str, &str, &[&str])] = &[
         &["ceph-next"],
     ),
     ("A disk has failed", "ansible-playbook -i hosts.ini sddc.pve.check", &["ceph-faults", "zfs-replace"]),
+    ("Replication fails", "ansible-playbook -i hosts.ini sddc.pve.check", &["guests"]),
     ("An update stopped partway through", "ansible-playbook -i hosts.ini sddc.pve.update", &["update"]),
     ("An upgrade stopped partway through", "ansible-playbook -i hosts.ini sddc.pve.upgrade", &["major"]),
     (
