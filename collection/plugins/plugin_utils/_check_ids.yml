@@ -230,6 +230,7 @@ Ceph requirements:
   ceph-memory: true
   ceph-hosts: true
   ceph-short-pools: true
+  ceph-successors: true
   ceph-staged-keys: true
   ceph-disks: false
   ceph-encryption: true
