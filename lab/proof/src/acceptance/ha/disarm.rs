@@ -9,13 +9,15 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 
 use crate::acceptance::Scenario;
-use crate::acceptance::context::{QUICK_ARGS, ScenarioContext, ensure_eq};
+use crate::acceptance::context::{QUICK_ARGS, ScenarioContext, ensure_eq, ensure_refused};
 use crate::acceptance::interruptions::controller_loss;
 use crate::acceptance::play::{Play, Run};
 use crate::lab::Node;
 use crate::stop_at_step;
 
 const ALLOW_DISARM: [&str; 4] = ["-e", "pve_ha_disarm=true", QUICK_ARGS[0], QUICK_ARGS[1]];
+/// Accepts that HA runs on two nodes without a quorum device.
+const ALLOW_PAIR: [&str; 2] = ["-e", "pve_ignore_checks=ha-votes"];
 const CONFIRM: [&str; 2] = ["-e", r#"{"pve_reset_confirm":"sddc-cluster","pve_reset_guests":[101]}"#];
 const REJOIN: [&str; 2] = ["-e", "pve_rejoin=pve3"];
 const CREATE_HA_GUEST: &str = "printf 'dir: shared\\n\\tpath /srv\\n\\tshared 1\\n' >/etc/pve/storage.cfg; \
@@ -63,7 +65,7 @@ fn frozen_guest_is_recovered(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.sh(first, "ha-manager crm-command arm-ha")?;
     ctx.wait_until(first, "ha-manager status | grep 'fencing armed'")?;
     let check = ctx.play("check.yml", "check").args(["-e", "pve_validate_timeout=1"]).run()?;
-    crate::acceptance::context::ensure_refused(&check, &["ct:101 on pve3", "--state ignored"])?;
+    ensure_refused(&check, &["ct:101 on pve3", "--state ignored"])?;
     ctx.sh(first, "ha-manager set ct:101 --state ignored")?;
     ctx.wait_until(first, "! grep ct:101 /etc/pve/ha/manager_status")?;
     ctx.sh(first, "ha-manager set ct:101 --state started")?;
@@ -120,12 +122,14 @@ fn arms_automatically(ctx: &ScenarioContext<'_>, node: Node) -> Result<()> {
 fn join(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     ctx.lab.add(&nodes[1..])?;
     assert_refused_for_ha(&ctx.play("site.yml", "join-refused").run()?)?;
-    ctx.play("site.yml", "join-check").args(["--check"]).args(ALLOW_DISARM).succeed()?;
+    let play = |label: &str| ctx.play("site.yml", label).args(ALLOW_DISARM);
+    ensure_refused(&play("pair-refused").run()?, &["quorum device", "ha-votes"])?;
+    play("join-check").args(ALLOW_PAIR).args(["--check"]).succeed()?;
     await_armed(ctx, nodes[0])?;
     // The same run completes the join or rolls it back.
-    run_and_kill(ctx, ctx.play("site.yml", "join-killed").args(ALLOW_DISARM), nodes[1], "join", JOIN_STEP)?;
+    run_and_kill(ctx, play("join-killed").args(ALLOW_PAIR), nodes[1], "join", JOIN_STEP)?;
     await_armed(ctx, nodes[0])?;
-    ctx.site("join-again", &ALLOW_DISARM)?;
+    ctx.site("join-again", &[&ALLOW_DISARM[..], &ALLOW_PAIR].concat())?;
     ctx.await_healthy(nodes)?;
     await_armed(ctx, nodes[0])
 }
@@ -144,7 +148,7 @@ fn reset(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
         ensure_eq("leftover files for arming HA", &String::new(), &ctx.sh(*node, LIST_LEFTOVERS)?)
     })?;
     without_controller(ctx, nodes)?;
-    ctx.site("formed", &ALLOW_DISARM)?;
+    ctx.site("formed", &[&ALLOW_DISARM[..], &ALLOW_PAIR].concat())?;
     ctx.await_healthy(nodes)?;
     await_armed(ctx, nodes[0])
 }
@@ -156,7 +160,11 @@ fn without_controller(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
     let marker = controller_loss::marker(ctx);
     thread::scope(|threads| {
         let play = threads.spawn(|| {
-            ctx.play("site.yml", "controller-killed").args(["-e", &marker]).args(ALLOW_DISARM).run()
+            ctx.play("site.yml", "controller-killed")
+                .args(["-e", &marker])
+                .args(ALLOW_DISARM)
+                .args(ALLOW_PAIR)
+                .run()
         });
         watcher.await_paused()?.context("the join finished before the controller could be killed")?;
         controller_loss::kill(ctx)?;
@@ -209,7 +217,7 @@ fn rejoin(ctx: &ScenarioContext<'_>, nodes: &[Node]) -> Result<()> {
 /// Verifies that a run was refused, and that its output shows the cause and the remedy. site.yml prints them in the
 /// lines above the failure.
 fn assert_refused_for_ha(run: &Run) -> Result<()> {
-    crate::acceptance::context::ensure_refused(run, &["high availability is active", "pve_ha_disarm=true"])
+    ensure_refused(run, &["high availability is active", "pve_ha_disarm=true"])
 }
 
 /// Runs a playbook and kills its operation on the node at the given step. One step is enough, because the playbook arms
