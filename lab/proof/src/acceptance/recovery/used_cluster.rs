@@ -244,8 +244,14 @@ impl<'a> Test<'a> {
         mut variables: Value,
         replacements: &[(String, String)],
     ) -> Result<()> {
-        let mut advice =
-            vec!["pve_ha_disarm", "disarm-ha", "pve_backup_keep", "pve_reset_guests", "maintenance"];
+        let mut advice = vec![
+            "pve_ha_disarm",
+            "disarm-ha",
+            "pve_backup_keep",
+            "pve_reset_guests",
+            "ha-votes",
+            "maintenance",
+        ];
         let mut label = label.to_owned();
         loop {
             let before = self.cluster.snapshot()?;
@@ -274,6 +280,7 @@ impl<'a> Test<'a> {
                 "disarm-ha" => self.cluster.stage(0, "disarm")?,
                 "pve_backup_keep" => variables["pve_backup_keep"] = json!("keep-all=1"),
                 "pve_reset_guests" => variables["pve_reset_guests"] = json!([100, 101, 102]),
+                "ha-votes" => variables["pve_ignore_checks"] = json!(["ha-votes"]),
                 _ => self.cluster.stage(0, "maintenance disable")?,
             }
             label += "-again";
