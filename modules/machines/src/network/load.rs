@@ -16,6 +16,7 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(120);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(30);
 const DOWN: &str = "did not come up";
+const NO_ADDRESS: &str = "did not get the address";
 
 /// Applies the staged file through the API. Then waits until the changed interfaces match the file and the other
 /// interfaces have no mismatches beyond `known_mismatches`.
@@ -37,13 +38,22 @@ pub(super) fn apply_staged(
         change.changed_names.contains(&mismatch.name)
             || !known_mismatches.contains(&format!("{} {DOWN}", mismatch.name))
     };
+    let pending = || -> anyhow::Result<Vec<String>> {
+        let found = mismatches(node, &after)?.into_iter().filter(is_relevant).filter(was_up);
+        Ok(found.map(|mismatch| mismatch.text).collect())
+    };
+    // Unless `promote_secondaries` is set, the kernel removes all addresses of a network with the first one. ifupdown2 may
+    // still have such an address in its cache, and then does not add it again (lib/nlcache.py, `addr_add`). The wait
+    // below shows whether the second attempt has worked.
+    if pending()?.iter().any(|text| text.contains(NO_ADDRESS)) {
+        node.run(&Cmd::new("ifreload", ["-a"], RELOAD_TIMEOUT))?;
+    }
     let wait_result = Deadline::after(node, SETTLE_TIMEOUT).wait(
         node,
         "the network configuration to take effect",
         Duration::from_millis(200),
         || {
-            let pending = mismatches(node, &after)?.into_iter().filter(is_relevant).filter(was_up);
-            let pending: Vec<String> = pending.map(|mismatch| mismatch.text).collect();
+            let pending = pending()?;
             Ok(if pending.is_empty() { Progress::Done(()) } else { Progress::Pending(pending.join("; ")) })
         },
     );
@@ -188,7 +198,7 @@ fn differences(
             .map(|port| format!("did not get {port}")),
     );
     let missing = iface.addresses.iter().flatten().filter(|address| !link.addresses.contains(address));
-    found.extend(missing.map(|address| format!("did not get the address {address}")));
+    found.extend(missing.map(|address| format!("{NO_ADDRESS} {address}")));
     found.extend(iface.mtu().filter(|mtu| *mtu != link.mtu).map(|mtu| format!("did not get the MTU {mtu}")));
     let mode = iface.settings.get("bond-mode").filter(|mode| link.details["mode"] != mode.as_str());
     found.extend(mode.map(|mode| format!("did not get the mode {mode}")));
