@@ -129,6 +129,30 @@ fn unapplied_edits_in_the_file_put_any_change_on_trial() {
 }
 
 #[test]
+fn file_is_reloaded_once_if_an_address_is_missing() {
+    for (lost_loads, reloads, message) in [
+        (0, 0, "configured eno2"),
+        (1, 1, "configured eno2"),
+        (2, 2, "eno2 did not get the address 10.89.0.11/24"),
+    ] {
+        let fake = node();
+        let mut loads = 0;
+        fake.on(move |machine, cmd| {
+            let line = cmd.line();
+            loads += usize::from(line == "ifreload -a" || line.contains("pvesh set"));
+            if line == "ip -json -details address" && (1..=lost_loads).contains(&loads) {
+                machine.write("/run/loaded-interfaces", INSTALLED);
+            }
+            None
+        });
+        let result = call(&fake, &json!({"name": "eno2", "address": "10.89.0.11/24"}), "");
+        assert!(result["msg"].to_string().contains(message), "{result:?}");
+        // A rollback reloads the file too.
+        assert_eq!(fake.calls().iter().filter(|line| *line == "ifreload -a").count(), reloads);
+    }
+}
+
+#[test]
 fn change_that_removes_the_gateway_of_another_interface_is_rolled_back() {
     let fake = node();
     fake.on(|machine, cmd| {
