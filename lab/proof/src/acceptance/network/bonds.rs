@@ -16,9 +16,10 @@ pub(crate) const SCENARIOS: &[Scenario] = &[Scenario {
     run: two_machines,
 }];
 
-/// A command whose output changes whenever a corosync link goes down or the membership changes.
-const PRINT_LINK_STATE: &str =
-    "corosync-cmapctl -m stats | grep down_count; corosync-quorumtool -s | grep 'Ring ID\\|Quorate'";
+/// A command whose output changes whenever the membership changes.
+const PRINT_MEMBERSHIP: &str = "corosync-quorumtool -s | grep 'Ring ID\\|Quorate'";
+const ALL_LINKS_ARE_UP: &str =
+    "corosync-quorumtool -s | grep -q Quorate:.*Yes && ! corosync-cfgtool -s | grep -q disconnected";
 
 fn two_machines(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.lab.down(false)?;
@@ -71,17 +72,15 @@ fn start_corosync(rack: &Rack) -> Result<()> {
     for node in &nodes {
         rack.sh(*node, &format!("echo '{conf}' >/etc/corosync/corosync.conf; systemctl restart corosync"))?;
     }
-    let is_connected =
-        "corosync-quorumtool -s | grep -q Quorate:.*Yes && ! corosync-cfgtool -s | grep -q disconnected";
-    rack.wait_until(nodes[0], is_connected)
+    rack.wait_until(nodes[0], ALL_LINKS_ARE_UP)
 }
 
-/// Unplugs each cable in turn and verifies that corosync is unaffected. A direct cable loses its carrier at both ends.
+/// Unplugs each cable in turn and verifies that both links work without it, and that the membership stays the same. A
+/// direct cable loses its carrier at both ends.
 fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
     let nodes = Rack::nodes();
     let (first, second) = (nodes[0], nodes[1]);
-    let before = rack.sh(first, PRINT_LINK_STATE)?;
-    ensure!(before.contains("link1.down_count"), "corosync reports no link-down counters: {before}");
+    let before = rack.sh(first, PRINT_MEMBERSHIP)?;
     for (nic, link, cable_ends) in
         [("ens3", 0, &nodes[..1]), ("ens4", 0, &nodes[..1]), ("ens5", 1, &nodes[..]), ("ens6", 1, &nodes[..])]
     {
@@ -93,10 +92,12 @@ fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
             )?;
             // This takes longer than corosync's token timeout.
             rack.sh(first, &format!("ping -q -c 8 {}", second.address(LINKS[link])))?;
+            // corosync may take the link down for a moment if heartbeats are lost while the bond fails over.
+            rack.wait_until(first, ALL_LINKS_ARE_UP)?;
             ensure_eq(
                 &format!("corosync state after {nic} went {status}"),
                 &before,
-                &rack.sh(first, PRINT_LINK_STATE)?,
+                &rack.sh(first, PRINT_MEMBERSHIP)?,
             )?;
         }
     }
@@ -104,5 +105,5 @@ fn cables_fail_in_turn(rack: &Rack) -> Result<()> {
     ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(first, nic, false))?;
     rack.wait_until(first, "corosync-cfgtool -s | grep -q disconnected")?;
     ["ens5", "ens6"].iter().try_for_each(|nic| rack.set_plugged(first, nic, true))?;
-    rack.wait_until(first, "! corosync-cfgtool -s | grep -q disconnected")
+    rack.wait_until(first, ALL_LINKS_ARE_UP)
 }
