@@ -81,6 +81,11 @@ impl Tree {
             root.with_file_name(name)
         };
         let (new, old) = (sibling(".new"), sibling(".old"));
+        // Two tests that run side by side may both find the tree outdated.
+        let parent = root.parent().with_context(|| format!("{} has no parent directory", root.display()))?;
+        fs::create_dir_all(parent).with_context(|| format!("can't create {}", parent.display()))?;
+        let lock = fs::File::open(parent).with_context(|| format!("can't open {}", parent.display()))?;
+        lock.lock().with_context(|| format!("can't lock {}", parent.display()))?;
         remove(&new)?;
         for (destination, entry) in &self.entries {
             entry.write(&new.join(destination))?;
