@@ -133,7 +133,7 @@ fn parse_numbered(text: &str) -> Result<Vec<(usize, LongTest)>> {
     let mut tests: Vec<(usize, LongTest)> = Vec::new();
     let mut area = None;
     for (index, line) in text.lines().map(str::trim).enumerate() {
-        if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        if let Some(name) = line.strip_circumfix('[', ']') {
             area = Some(name);
         } else if !line.is_empty() && !line.starts_with('#') {
             let test = parse_line(line, area, tests.last().map(|(_, previous)| previous))

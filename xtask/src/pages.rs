@@ -9,7 +9,7 @@ pub fn repository(galaxy: &str) -> Option<&str> {
 
 /// Maps a path in the project to its path in the collection.
 pub fn collection_path(path: &str) -> &str {
-    path.strip_prefix("collection/").unwrap_or(path)
+    path.trim_prefix("collection/")
 }
 
 /// Rewrites the links of a page to point to this version's tag in the repository. `page` is the page's path in the

@@ -248,7 +248,7 @@ fn markdown(text: &str) -> String {
         if let Some((delimiter, (inner, remainder))) = delimiter.zip(after.split_once(')')) {
             // For options and return values, the prefix `ignore:` only stops Ansible from resolving the name.
             let inner = match &before[leading_text.len()..] {
-                "O" | "RV" => inner.strip_prefix("ignore:").unwrap_or(inner),
+                "O" | "RV" => inner.trim_prefix("ignore:"),
                 _ => inner,
             };
             cell.extend([

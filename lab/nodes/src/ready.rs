@@ -11,7 +11,7 @@ use super::layout::{LINKS, Node};
 
 /// Timeout for every wait in the tests. Only a hang should reach it, even on a busy host that has to boot a virtual
 /// machine.
-pub const HANG_TIMEOUT: Duration = Duration::from_secs(900);
+pub const HANG_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// Like [`wait`], for a condition that is bound to become true unless something hangs.
 pub fn until<T>(condition: &str, poll: impl FnMut() -> Result<Result<T, String>>) -> Result<T> {

@@ -29,7 +29,7 @@ pub fn main<C>(modules: &[&dyn AnyModule<C>], context: &C) -> ! {
     let program = args.next().unwrap_or_default();
     let program =
         Path::new(&program).file_name().map_or_else(String::new, |name| name.to_string_lossy().into());
-    let executable_name = program.strip_prefix("AnsiballZ_").unwrap_or(&program);
+    let executable_name = program.trim_prefix("AnsiballZ_");
     let mut args = args.peekable();
     // Ansible passes an absolute path, so an argument without a slash can only be a module name.
     let module_from_arg = args.peek().filter(|arg| !arg.contains('/')).and_then(|arg| find(modules, arg));

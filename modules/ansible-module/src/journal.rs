@@ -42,7 +42,7 @@ fn line(invocation: &Invocation, message: &str) -> String {
         invocation.module_name,
         invocation.target_log_info.as_ref().map_or_else(String::new, |info| format!("{info} ")),
     );
-    let end = (0..=MAX_LINE.min(line.len())).rev().find(|end| line.is_char_boundary(*end)).unwrap_or(0);
+    let end = line.floor_char_boundary(MAX_LINE);
     line.truncate(end);
     line
 }
@@ -102,7 +102,7 @@ fn facility(name: &str) -> u8 {
     const NAMES: [&str; 12] = [
         "KERN", "USER", "MAIL", "DAEMON", "AUTH", "SYSLOG", "LPR", "NEWS", "UUCP", "CRON", "AUTHPRIV", "FTP",
     ];
-    let name = name.strip_prefix("LOG_").unwrap_or(name);
+    let name = name.trim_prefix("LOG_");
     let local = name.strip_prefix("LOCAL").and_then(|digit| digit.parse::<u8>().ok()).filter(|n| *n < 8);
     let standard =
         NAMES.iter().zip(0..).find_map(|(candidate, number)| (*candidate == name).then_some(number));

@@ -13,16 +13,11 @@ fn probe() -> &'static Path {
     PROBE.get_or_init(|| {
         // Using the features of the whole workspace reuses the dependencies that are already built.
         let command = ["build", "--quiet", "--workspace", "--example", "probe"];
-        // A static build has an explicit target, so this test binary is in TARGET/PROFILE/deps.
-        let test_binary = std::env::current_exe().expect("the test binary should have a path");
-        let target = test_binary
-            .ancestors()
-            .nth(3)
-            .and_then(Path::file_name)
-            .filter(|_| cfg!(target_feature = "crt-static"));
+        // A static build has an explicit target.
+        let target = cfg!(target_feature = "crt-static").then_some(["--target", "host-tuple"]);
         let build_output = Command::new(env!("CARGO"))
             .args(command)
-            .args(target.into_iter().flat_map(|target| ["--target".as_ref(), target]))
+            .args(target.into_iter().flatten())
             .args(["--message-format", "json"])
             .stderr(Stdio::inherit())
             .output()

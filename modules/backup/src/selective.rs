@@ -53,7 +53,7 @@ pub fn plan(
         match (id.parse(), item.strip_prefix("storage:")) {
             (Ok(vmid), _) => plan.plan_guest(vmid)?,
             (_, Some(id)) => plan.plan_storage(id)?,
-            _ => plan.plan_file(item.strip_prefix("/etc/pve/").unwrap_or(item))?,
+            _ => plan.plan_file(item.trim_prefix("/etc/pve/"))?,
         }
     }
     Ok((plan.writes, plan.warnings))

@@ -349,7 +349,7 @@ fn journals_stay_in_order_when_the_clock_is_set_back() {
     fake.on(|_, cmd| (cmd.program == "pvecm").then(|| Ok(Output { code: Some(0), ..Output::default() })));
     let node = fake.node();
     assert!(perform(&node, create_request(), Duration::from_secs(60)).is_err());
-    fake.machine().booted -= Duration::from_secs(86400);
+    fake.machine().booted -= Duration::from_hours(24);
     assert!(perform(&node, create_request(), Duration::from_secs(60)).is_err());
     let journals = Journal::all(&node).unwrap();
     assert_eq!(journals.iter().map(|journal| journal.number).collect::<Vec<_>>(), [1, 2]);

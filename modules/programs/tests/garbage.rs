@@ -128,9 +128,7 @@ type Mutation = (f64, usize, usize);
 
 fn mutate(text: &str, mutations: &[Mutation]) -> String {
     mutations.iter().fold(text.to_owned(), |text, (position, length, fragment_index)| {
-        let boundary = |index: usize| {
-            (0..=index.min(text.len())).rev().find(|index| text.is_char_boundary(*index)).unwrap_or(0)
-        };
+        let boundary = |index: usize| text.floor_char_boundary(index);
         let start = boundary((text.len() as f64 * position) as usize);
         let end = boundary(start + length).max(start);
         let replacement = FRAGMENTS.get(*fragment_index).copied().unwrap_or(&text);

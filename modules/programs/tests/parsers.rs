@@ -153,9 +153,7 @@ fn read_all(dir: &Path, texts: &mut Vec<String>) {
 type Mutation = (u8, f64, usize, usize);
 
 fn apply_mutation(text: &str, (kind, position, length, other): Mutation) -> String {
-    let boundary = |index: usize| {
-        (index.min(text.len())..=text.len()).find(|index| text.is_char_boundary(*index)).unwrap_or(0)
-    };
+    let boundary = |index: usize| text.ceil_char_boundary(index);
     let start = boundary((text.len() as f64 * position) as usize);
     let end = boundary(start + length);
     let (before, middle, after) = (&text[..start], &text[start..end], &text[end..]);
@@ -167,8 +165,7 @@ fn apply_mutation(text: &str, (kind, position, length, other): Mutation) -> Stri
         4 => format!("{before}{}{after}", FRAGMENTS[other % FRAGMENTS.len()]),
         _ => {
             let other = &corpus()[other % corpus().len()];
-            let offset =
-                (0..=other.len() / 2).rev().find(|index| other.is_char_boundary(*index)).unwrap_or(0);
+            let offset = other.floor_char_boundary(other.len() / 2);
             format!("{before}{}{after}", &other[offset..])
         }
     }

@@ -107,6 +107,7 @@ impl Identity {
     fn acceptor(&self) -> anyhow::Result<TlsAcceptor> {
         let certificate = base64::decode(&self.certificate).context("the certificate is corrupt")?;
         let key = base64::decode(self.key.expose_secret()).context("the certificate's key is corrupt")?;
+        #[expect(deprecated, reason = "see the decision on ring in docs/contributing/decisions.md")]
         let config =
             rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
                 .with_safe_default_protocol_versions()?

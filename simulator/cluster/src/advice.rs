@@ -18,7 +18,7 @@ use crate::world::World;
 /// How long a cluster lock takes to expire.
 const LOCK_EXPIRY: Duration = Duration::from_secs(121);
 /// How long a user waits for an operation to finish, or for a temporary password to expire.
-const MAX_WAIT: Duration = Duration::from_secs(3600);
+const MAX_WAIT: Duration = Duration::from_hours(1);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(100);
 
 type NodeTest = fn(&World, usize) -> bool;

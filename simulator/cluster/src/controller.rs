@@ -14,7 +14,7 @@ use crate::scheduler::Simulation;
 /// The time that Ansible itself needs for a task.
 const TASK_OVERHEAD: Duration = Duration::from_millis(50);
 /// A module that runs for longer than this is considered to hang.
-const MAX_TASK_DURATION: Duration = Duration::from_secs(3600);
+const MAX_TASK_DURATION: Duration = Duration::from_hours(1);
 const CONTROLLER_ADDRESS: &str = "192.0.2.1";
 const FIRST_PORT: u32 = 32_768;
 /// The modules and steps that validate a cluster.

@@ -15,7 +15,7 @@ use crate::world::World;
 /// How long a write to /etc/pve may wait for a ring to form.
 const MAX_STALL: Duration = Duration::from_secs(60);
 /// How long a change blocks in a program that has no timeout. This is longer than any case.
-const MAX_BLOCK: Duration = Duration::from_secs(7 * 24 * 3600);
+const MAX_BLOCK: Duration = Duration::from_hours(7 * 24);
 /// How long the product waits before a change for pmxcfs to return to its group (`host::pmxcfs_group`).
 const MAX_DROPOUT_WAIT: Duration = Duration::from_secs(12);
 

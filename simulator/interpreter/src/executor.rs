@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use minijinja::Value;
+use minijinja::value::Serde;
 use serde_json::{Value as Json, json};
 
 use crate::formation::Formation;
@@ -74,9 +75,7 @@ impl<'a> Executor<'a> {
                 if let Some(conditions) = control.get("break_when") {
                     let mut scope = scopes[host].clone();
                     let register = task.source["register"].as_str();
-                    scope
-                        .local
-                        .extend(register.map(|name| (name.to_owned(), Value::from_serialize(&result))));
+                    scope.local.extend(register.map(|name| (name.to_owned(), Value::from(Serde(&result)))));
                     ended.extend(first_false(list(conditions), &scope.value())?.is_none().then_some(host));
                 }
                 parts[host].push(result);
@@ -256,7 +255,7 @@ fn evaluate(mut result: Fields, scope: &Scope) -> Result<(Fields, Value), Stop> 
     {
         let Some(conditions) = source.get(keyword) else { continue };
         if let Some(name) = source["register"].as_str() {
-            scope.local.insert(name.to_owned(), Value::from_serialize(&result));
+            scope.local.insert(name.to_owned(), Value::from(Serde(&result)));
         }
         if let Some(flag) = flag.filter(|_| !result.contains_key("skipped")) {
             result.insert(flag.into(), first_false(list(conditions), &scope.value())?.is_none().into());

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use minijinja::value::{Kwargs, Rest, ValueKind};
+use minijinja::value::{Kwargs, Rest, ValueKind, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, UndefinedBehavior, Value, context};
 use regex::Regex;
 
@@ -33,10 +33,10 @@ pub fn environment() -> Environment<'static> {
         let key = options.get::<Option<&str>>("key_name")?.unwrap_or("key");
         let value = options.get::<Option<&str>>("value_name")?.unwrap_or("value");
         options.assert_all_used()?;
-        Ok(items(&list)?.iter().map(|item| (get(item, key), get(item, value))).collect())
+        Ok(Value::from_pairs(items(&list)?.iter().map(|item| (get(item, key), get(item, value)))))
     });
     env.add_filter("combine", |left: Value, right: Value| -> Result {
-        Ok(entries(&left)?.into_iter().chain(entries(&right)?).collect())
+        Ok(Value::from_pairs(entries(&left)?.into_iter().chain(entries(&right)?)))
     });
     env.add_filter("extract", |key: Value, container: Value, more: Option<Value>| -> Result {
         let path = flatten(&Value::from_iter(more))?;
@@ -103,7 +103,8 @@ fn keep(left: &Value, right: &Value, if_shared: bool) -> Result<Vec<Value>> {
     Ok(kept)
 }
 
-fn lookup(state: &State<'_, '_>, name: &str, terms: Rest<Value>) -> Result {
+fn lookup(state: &State<'_, '_>, name: &str, terms: Rest<ValueOrKwargs>) -> Result {
+    let terms: Vec<Value> = terms.0.into_iter().map(ValueOrKwargs::into_value).collect();
     let variable = |name| state.lookup(name).unwrap_or_default();
     match (name, terms.first().and_then(Value::as_str)) {
         ("ansible.builtin.env", Some("PWD")) => Ok(WORKING_DIRECTORY.into()),
@@ -144,20 +145,17 @@ fn collect(hosts: Value, variables: Value, path: Option<&str>, options: Kwargs) 
             continue;
         }
         if let Some(only) = &only {
-            value = only
-                .iter()
-                .map(|key| (key.as_str(), get(&value, key)))
-                .filter(|(_, it)| !it.is_undefined())
-                .collect();
+            let fields = only.iter().map(|key| (key.as_str(), get(&value, key)));
+            value = Value::from_pairs(fields.filter(|(_, it)| !it.is_undefined()));
         }
         collected.push((name, value));
     }
-    let Some(into) = into else { return Ok(collected.into_iter().collect()) };
+    let Some(into) = into else { return Ok(Value::from_pairs(collected)) };
     let key = Value::from(keys.clone().next_back().unwrap_or_default());
     let extend = |(name, row): (Value, Value)| {
         let added =
             collected.iter().find(|(other, _)| *other == name).map(|(_, value)| (key.clone(), value.clone()));
-        Ok((name, entries(&row)?.into_iter().chain(added).collect::<Value>()))
+        Ok((name, Value::from_pairs(entries(&row)?.into_iter().chain(added))))
     };
-    entries(&into)?.into_iter().map(extend).collect()
+    entries(&into)?.into_iter().map(extend).collect::<Result<Vec<_>>>().map(Value::from_pairs)
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde_json::Value as Json;
 
@@ -17,7 +18,7 @@ use crate::{FORKS, Failure, Fields, Hosts, Outcome, Play, REPOSITORY, Stop, is_s
 /// Runs a playbook. An error means that it uses something that the interpreter does not support.
 pub fn run(play: &Play, hosts: &mut dyn Hosts) -> anyhow::Result<Outcome> {
     let convert = |given: &Fields| -> Variables {
-        given.iter().map(|(name, it)| (name.clone(), Value::from_serialize(it))).collect()
+        given.iter().map(|(name, it)| (name.clone(), Value::from(Serde(it)))).collect()
     };
     for given in play.hosts.iter().map(|(_, given)| given).chain([&play.extra_vars]) {
         let has_template = given.values().any(|value| value.as_str().is_some_and(|text| text.contains("{{")));
@@ -144,8 +145,11 @@ impl Run<'_> {
             .map(|it| it.1)
             .collect();
         let variables = [
-            ("hostvars", hosts.zip(self.variables.iter().cloned().map(Value::from_dyn_object)).collect()),
-            ("groups", context! { all, proxmox_nodes => all }),
+            (
+                "hostvars",
+                Value::from_pairs(hosts.zip(self.variables.iter().cloned().map(Value::from_dyn_object))),
+            ),
+            ("groups", context! { all => all.clone(), proxmox_nodes => all.clone() }),
             ("ansible_play_hosts_all", all),
             ("ansible_play_hosts", active.clone()),
             ("ansible_play_batch", active),
@@ -201,7 +205,7 @@ impl Run<'_> {
                         if let Some(index) = self.removed.iter().position(|other| *other == host) {
                             self.removed.remove(index);
                         }
-                        self.set(&[host], "ansible_failed_result", &Value::from_serialize(&result));
+                        self.set(&[host], "ansible_failed_result", &Value::from(Serde(&result)));
                     } else {
                         self.report(host, task, &parts);
                     }
@@ -218,7 +222,7 @@ impl Run<'_> {
                     for (name, value) in
                         part.get("ansible_facts").and_then(Json::as_object).into_iter().flatten()
                     {
-                        self.set(&targets, name, &Value::from_serialize(value));
+                        self.set(&targets, name, &Value::from(Serde(value)));
                     }
                     if task.action.starts_with("ansible.builtin.include_") && !is_set(part, "skipped") {
                         let part = Json::Object(part.clone());
@@ -238,7 +242,7 @@ impl Run<'_> {
                 self.outcome.changed_tasks.push(task.name().to_owned());
             }
             if let Some(name) = task.source["register"].as_str() {
-                self.set(&targets, name, &Value::from_serialize(&result));
+                self.set(&targets, name, &Value::from(Serde(&result)));
             }
         }
         let included = self.include(task, includes, loader)?;
@@ -271,7 +275,7 @@ impl Run<'_> {
             for name in
                 ["ansible_loop_var", "ansible_index_var"].iter().filter_map(|key| result[key].as_str())
             {
-                context.loop_variables.push((name.to_owned(), Value::from_serialize(&result[name])));
+                context.loop_variables.push((name.to_owned(), Value::from(Serde(&result[name]))));
             }
             let item = match &result["include"] {
                 Json::String(file) => loader.file(file, context)?,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
-use minijinja::value::Object;
+use minijinja::value::{Object, Serde};
 use minijinja::{Environment, Error, ErrorKind, Expression, Value};
 use regex::Regex;
 use serde_json::Value as Json;
@@ -93,8 +93,9 @@ pub fn render(source: &Json, scope: &Value) -> Result<Value, Error> {
             .iter()
             .map(|(key, item)| Ok((key.as_str(), render(item, scope)?)))
             .filter(|entry| !entry.as_ref().is_ok_and(|(_, item)| is_omit(item)))
-            .collect(),
-        other => Ok(Value::from_serialize(other)),
+            .collect::<Result<Vec<_>, _>>()
+            .map(Value::from_pairs),
+        other => Ok(Value::from(Serde(other))),
     }
 }
 
@@ -106,7 +107,7 @@ pub fn first_false<'a>(
     for condition in conditions {
         let value = match condition {
             Json::String(source) => evaluate(source, scope)?,
-            other => Value::from_serialize(other),
+            other => Value::from(Serde(other)),
         };
         if !bool::try_from(value).map_err(|_| Stop::Failed(format!("{condition} is not a boolean")))? {
             return Ok(Some(condition));

@@ -97,7 +97,7 @@ fn hosts(scope: &Value) -> Result<Value, Error> {
             |number: u8| text(&format!("pve_link{number}")).map(|address| context! { number, address });
         let links: Vec<_> = (0..8).filter_map(link).collect();
         Ok(context! {
-            host,
+            host => host.clone(),
             reached_at => given("ansible_host").unwrap_or(host.clone()),
             name => given("pve_node_name"),
             address => given("pve_address"),

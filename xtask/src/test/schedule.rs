@@ -174,7 +174,7 @@ mod tests {
                 sender.send(placement).unwrap();
             } else {
                 assert_ne!(
-                    receiver.lock().unwrap().recv_timeout(Duration::from_secs(600)).unwrap(),
+                    receiver.lock().unwrap().recv_timeout(Duration::from_mins(10)).unwrap(),
                     placement
                 );
             }

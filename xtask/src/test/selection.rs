@@ -10,7 +10,7 @@ use super::layers::{LAYERS, Lane, Layer, NODE_PREREQUISITES};
 
 const USAGE: &str = "usage: cargo xtask test [NAME… | --area AREA… | --stale MINUTES | --full | --ci]";
 /// The minimum timeout of a test. It exists only to stop a hung test, so that no test fails for being slow.
-const MINIMUM_TIMEOUT: Duration = Duration::from_secs(45 * 60);
+const MINIMUM_TIMEOUT: Duration = Duration::from_mins(45);
 /// The timeout of a long test, as a multiple of its recorded duration.
 const TIMEOUT_FACTOR: u64 = 6;
 

@@ -18,7 +18,7 @@ pub fn short_messages(sources: &[Source]) -> Vec<Finding> {
             let is_documentation = source.path.ends_with("/spec.rs");
             let is_file_content =
                 text.starts_with("# ") || text.lines().skip(2).any(|line| !line.starts_with(' '));
-            Some(text).filter(|_| !is_documentation && !is_file_content)
+            (!is_documentation && !is_file_content).then_some(text)
         } else {
             ["msg: ", "fail_msg: ", "summary: "].iter().find_map(|key| text.strip_prefix(key))
         };

@@ -10,6 +10,7 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, ServerConfig, Signature
 
 use crate::certificates;
 
+#[expect(deprecated, reason = "see the decision on ring in docs/contributing/decisions.md")]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

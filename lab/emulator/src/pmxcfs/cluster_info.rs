@@ -28,9 +28,7 @@ impl ClusterInfo {
             nodes: BTreeMap::new(),
         };
         for (key, value) in &values {
-            let Some(position) =
-                key.strip_prefix("nodelist.node.").and_then(|rest| rest.strip_suffix(".name"))
-            else {
+            let Some(position) = key.strip_circumfix("nodelist.node.", ".name") else {
                 continue;
             };
             let id = values.get(format!("nodelist.node.{position}.nodeid").as_str())?;

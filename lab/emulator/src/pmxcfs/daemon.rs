@@ -108,7 +108,7 @@ fn serve(host: Host, force_local: bool) -> anyhow::Result<()> {
     }
     println!("ready");
     std::io::stdout().flush()?;
-    wait_for_shutdown(&session)?;
+    wait_for_shutdown(session)?;
     host.delays.sleep(Step::StopCluster);
     detach_stale(&mount_point);
     let _ = host.remove(PID_FILE);
@@ -146,14 +146,17 @@ pub fn mount(cfs: &Arc<Cfs>, mount_point: &Path) -> std::io::Result<BackgroundSe
 }
 
 /// Returns when a signal arrives or another process unmounts the file system.
-fn wait_for_shutdown(session: &BackgroundSession) -> anyhow::Result<()> {
+fn wait_for_shutdown(session: BackgroundSession) -> anyhow::Result<()> {
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])?;
-    loop {
-        if signals.pending().next().is_some() || session.guard.is_finished() {
-            return Ok(());
+    let handle = signals.handle();
+    std::thread::spawn(move || {
+        if let Err(error) = session.join() {
+            eprintln!("[main] crit: {error}");
         }
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        handle.close();
+    });
+    signals.forever().next();
+    Ok(())
 }
 
 /// Detaches the dead mounts that killed pmxcfs processes leave behind. Several may be stacked on top of each other.

@@ -2,12 +2,12 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use fuser::{
-    Errno, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags, RenameFlags,
-    ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs,
-    ReplyWrite, Request, TimeOrNow, WriteFlags,
+    Errno, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, Mode, OpenFlags,
+    Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen,
+    ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr, WriteFlags,
 };
 
 use super::operations::{CfsFuse, Object, errno, object};
@@ -42,26 +42,17 @@ impl Filesystem for CfsFuse {
         &self,
         _: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
-        _fh: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<fuser::BsdFileFlags>,
+        changes: SetAttr,
+        _: Option<FileHandle>,
+        _: bool,
         reply: ReplyAttr,
     ) {
-        let result = if let Some(mode) = mode {
-            self.chmod(ino, mode)
-        } else if uid.is_some() || gid.is_some() {
-            self.chown(ino, uid, gid)
+        let result = if let Some(mode) = changes.mode {
+            self.chmod(ino, mode.bits().into())
+        } else if changes.uid.is_some() || changes.gid.is_some() {
+            self.chown(ino, changes.uid, changes.gid)
         } else {
-            self.set_size_or_mtime(ino, size, mtime)
+            self.set_size_or_mtime(ino, changes.size, changes.mtime)
         };
         reply_with!(reply, result, attr => reply.attr(&TTL, &attr));
     }
@@ -81,19 +72,31 @@ impl Filesystem for CfsFuse {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
+        kind: FileType,
+        _: Mode,
+        _: Mode,
         _: u32,
-        _: u32,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        // The only supported type is a regular file (S_IFREG).
-        if mode & 0o170_000 != 0o100_000 {
+        if kind != FileType::RegularFile {
             return reply.error(Errno::ENOSYS);
         }
         reply_with!(reply, self.create_entry(parent, name, false), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        _: Mode,
+        _: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         reply_with!(reply, self.create_entry(parent, name, true), attr => reply.entry(&TTL, &attr, Generation(0)));
     }
 
@@ -111,7 +114,16 @@ impl Filesystem for CfsFuse {
         reply_with!(reply, result, _done => reply.ok());
     }
 
-    fn symlink(&self, _: &Request, _: INodeNo, _: &OsStr, _: &Path, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        _: &OsStr,
+        _: &Path,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         reply.error(Errno::ENOSYS);
     }
 
@@ -123,6 +135,7 @@ impl Filesystem for CfsFuse {
         newparent: INodeNo,
         newname: &OsStr,
         _: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let result = self.resolve_entry(parent, name).and_then(|from| {
@@ -145,7 +158,7 @@ impl Filesystem for CfsFuse {
         reply.error(Errno::EPERM);
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         let result = self.attr(ino, &self.cfs.view());
         // pmxcfs uses direct I/O, so shared writable mappings are impossible and every read reaches the file system.
         reply_with!(reply, result, _attr => reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO));
@@ -225,7 +238,19 @@ impl Filesystem for CfsFuse {
         reply.statfs(32768, free, free, 262_144, 262_144 - files, 4096, 256, 4096);
     }
 
-    fn create(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, _: i32, reply: ReplyCreate) {
+    fn create(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        _: Mode,
+        _: Mode,
+        _: OpenFlags,
+        _: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyCreate,
+    ) {
         reply_with!(reply, self.create_entry(parent, name, false), attr => {
             reply.created(&TTL, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
         });

@@ -71,6 +71,7 @@ pub fn run(args: &[&str]) -> i32 {
 
 fn exchange(address: &str, request: &[u8], only_fingerprint: bool) -> Result<Vec<u8>, String> {
     let describe = |error: &dyn std::fmt::Display| format!("{address}: {error}");
+    #[expect(deprecated, reason = "see the decision on ring in docs/contributing/decisions.md")]
     let provider = Arc::new(ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()

@@ -62,7 +62,7 @@ impl Transcript {
         let mut transcript = Transcript::default();
         let mut key = String::new();
         for line in text.split_inclusive('\n') {
-            if let Some(name) = line.strip_prefix("===== ").and_then(|rest| rest.strip_suffix(" =====\n")) {
+            if let Some(name) = line.strip_circumfix("===== ", " =====\n") {
                 transcript.sections.push((name.to_owned(), String::new()));
             } else if let Some((_, section)) = transcript.sections.last_mut() {
                 match line.strip_prefix("\\ no newline at end") {
@@ -138,7 +138,7 @@ fn standard_input(via: &str) -> Option<String> {
 /// Parses a line such as `0.94s prompt /password for '[^']*': / -> sent 'wrong'`.
 fn parse_answer(line: &str) -> Option<Answer> {
     let (prompt, input) = line.split_once(" prompt /")?.1.rsplit_once("/ -> sent ")?;
-    let input = input.strip_prefix('\'').and_then(|input| input.strip_suffix('\'')).map(str::to_owned);
+    let input = input.strip_circumfix('\'', '\'').map(str::to_owned);
     Some(Answer { prompt: prompt.to_owned(), input })
 }
 

@@ -30,7 +30,7 @@ impl Page {
         let mut page = Page { ports: Vec::new(), files: Vec::new(), units: Vec::new() };
         let mut headings: Vec<String> = Vec::new();
         for line in text.lines() {
-            let Some(inner) = line.strip_prefix("| ").and_then(|rest| rest.strip_suffix('|')) else {
+            let Some(inner) = line.strip_circumfix("| ", '|') else {
                 if !line.starts_with("|-") {
                     headings.clear();
                 }

@@ -207,7 +207,7 @@ impl<'a> Parser<'a> {
                 '\n' | '\r' if triple.is_none() => return None,
                 // Python normalises all line endings in source code to `\n`.
                 '\r' => {
-                    self.rest = self.rest.strip_prefix('\n').unwrap_or(self.rest);
+                    self.rest = self.rest.trim_prefix('\n');
                     out.push('\n');
                 }
                 '\0' => return None,

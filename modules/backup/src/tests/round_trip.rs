@@ -47,7 +47,7 @@ proptest! {
         let archive = Archive::open(archive_file.as_bytes(), &password()).unwrap();
         assert_msg_contains(&restore(&fake, &archive_file, &inventory(&fake)), "pve1 has restored cluster");
         for (path, content) in &tree {
-            let expected = Some(&content[..]).filter(|_| !is_documented_as_excluded(path));
+            let expected = (!is_documented_as_excluded(path)).then_some(&content[..]);
             prop_assert_eq!(archive.file(&format!("etc/pve/{path}")), expected, "{}", path);
             let restored = std::fs::read(fake.path(&format!("/etc/pve/{path}"))).ok();
             prop_assert!(expected.is_none() || restored.as_deref() == expected, "{}", path);

@@ -37,7 +37,7 @@ fn section(case: &str, name: &str) -> String {
     let rest = &text[start..];
     let body = &rest[..rest.find("\n===== ").map_or(rest.len(), |position| position + 1)];
     let body = if rest.starts_with("===== ") { "" } else { body };
-    body.strip_suffix("\n\\ no newline at end\n").unwrap_or(body).to_owned()
+    body.trim_suffix("\n\\ no newline at end\n").to_owned()
 }
 
 fn text(case: &str) -> String {

@@ -213,7 +213,7 @@ impl<'t> Rule<'t> {
             (!word.is_empty()).then(|| (word, rest.trim_start_matches(is_space)))
         };
         let text = without_comment(line);
-        let (kind, rest) = split_word(text.strip_prefix('|').unwrap_or(text))?;
+        let (kind, rest) = split_word(text.trim_prefix('|'))?;
         let kind = kind.to_lowercase();
         let (action, mut unparsed) = split_word(rest)?;
         let mut options = BTreeMap::new();

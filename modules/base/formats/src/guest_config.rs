@@ -420,13 +420,13 @@ fn is_cloud_init(path: &str) -> bool {
     let name = volume_name(path);
     let name =
         [".raw", ".qcow2", ".vmdk"].iter().find_map(|format| name.strip_suffix(format)).unwrap_or(name);
-    let number = name.strip_prefix("vm-").and_then(|rest| rest.strip_suffix("-cloudinit"));
+    let number = name.strip_circumfix("vm-", "-cloudinit");
     name == "cloudinit" || number.is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
 /// Converts a size such as `32G`, `1.5TiB` or a number of bytes to MiB (PVE/JSONSchema.pm, `parse_size`).
 fn parse_size_mib(size: &str) -> Option<u64> {
-    let size = size.strip_suffix("iB").unwrap_or(size);
+    let size = size.trim_suffix("iB");
     let unit = ['K', 'M', 'G', 'T'].into_iter().zip(1..).find(|(suffix, _)| size.ends_with(*suffix));
     let (number, power) = unit.map_or((size, 0), |(suffix, power)| (size.trim_end_matches(suffix), power));
     Some((number.parse::<f64>().ok()? * 1024_f64.powi(power - 2)).ceil() as u64)

@@ -210,7 +210,7 @@ pub fn without_number(key: &str) -> &str {
 
 /// Parses a heading. In a container's file, a line with an invalid heading is ignored, and the previous part continues.
 fn heading(kind: Kind, line: &str) -> Option<Heading> {
-    let name = line.trim_end_matches(is_space).strip_prefix('[')?.strip_suffix(']')?;
+    let name = line.trim_end_matches(is_space).strip_circumfix('[', ']')?;
     let pending = if kind == Kind::Lxc { "pve:pending" } else { "pending" };
     if name.eq_ignore_ascii_case(pending) {
         Some(Heading::Pending)

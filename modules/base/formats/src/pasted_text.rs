@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 /// character.
 pub fn decode(bytes: &[u8]) -> Zeroizing<String> {
     let utf16 = |bytes: &[u8], from_bytes: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks_exact(2).map(|pair| from_bytes([pair[0], pair[1]]));
+        let units = bytes.as_chunks().0.iter().copied().map(from_bytes);
         // Reserve enough capacity up front, because a reallocation would leave a copy of the secret in memory.
         let mut text = Zeroizing::new(String::with_capacity(bytes.len() * 2));
         text.extend(char::decode_utf16(units).map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER)));

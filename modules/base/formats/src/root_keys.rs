@@ -95,7 +95,7 @@ fn parse(number: u32, text: &str) -> Option<KeyLine<'_>> {
         if let Some((name, value)) = option.split_once('=')
             && name.eq_ignore_ascii_case("command")
         {
-            let quoted = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+            let quoted = value.strip_circumfix('"', '"');
             command = Some(quoted.unwrap_or(value));
         }
         remaining = tail;

@@ -84,7 +84,7 @@ impl Dialect {
         let line = line.trim_end_matches(is_space);
         let (kind, id) = match self {
             Self::Mapping => {
-                return Some(("", line)).filter(|_| !line.is_empty() && !line.contains(is_space));
+                return (!line.is_empty() && !line.contains(is_space)).then_some(("", line));
             }
             Self::Strict => {
                 let (kind, id) = line.split_once(':').filter(|_| line.starts_with(char::is_alphabetic))?;

@@ -76,7 +76,7 @@ pub(crate) fn is_space(character: char) -> bool {
 
 /// Removes the final line feed. A carriage return before it is ordinary whitespace to Proxmox VE.
 pub(crate) fn without_end(line: &str) -> &str {
-    line.strip_suffix('\n').unwrap_or(line)
+    line.trim_suffix('\n')
 }
 
 /// Returns whether Proxmox VE accepts the name of a snapshot, rule or mapping (PVE/JSONSchema.pm, `$CONFIGID_RE`).

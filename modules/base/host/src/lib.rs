@@ -62,7 +62,7 @@ pub trait Host: Send + Sync {
     }
     /// Fills a buffer with random bytes that are suitable for keys.
     fn fill_random(&self, bytes: &mut [u8]) {
-        rand_core::RngCore::fill_bytes(&mut rand_core::OsRng, bytes);
+        getrandom::fill(bytes).expect("the kernel provides random bytes");
     }
     /// Returns the ID of this process.
     fn process_id(&self) -> u32 {

@@ -260,7 +260,7 @@ mod tests {
             let result = run("sh", &["-c", &print(OUTPUT_LIMIT + 1, stream)], 60_000);
             assert!(matches!(result, Err(RunError::TooMuchOutput { .. })), "stream {stream}");
         }
-        let cmd = Cmd::new("sh", ["-c", &print(OUTPUT_LIMIT + 1, 1)], Duration::from_secs(600));
+        let cmd = Cmd::new("sh", ["-c", &print(OUTPUT_LIMIT + 1, 1)], Duration::from_mins(10));
         let result = RealHost::default().run_interactive(&cmd, &mut |_, _| crate::PromptAction::Wait);
         assert!(matches!(result, Err(RunError::TooMuchOutput { .. })));
     }
@@ -300,7 +300,7 @@ mod tests {
     #[test]
     fn cancellation_stops_a_silent_program_before_its_timeout() {
         let flag = Arc::new(AtomicBool::new(true));
-        let cmd = Cmd::new("sleep", ["600"], Duration::from_secs(900)).cancelled_by(&flag);
+        let cmd = Cmd::new("sleep", ["600"], Duration::from_mins(15)).cancelled_by(&flag);
         assert!(matches!(RealHost::default().run(&cmd), Err(RunError::TimedOut { .. })));
         assert_eq!(
             RealHost::default().run_interactive(&cmd, &mut |_, _| crate::PromptAction::Wait).unwrap().code,
@@ -316,7 +316,7 @@ mod tests {
         let started = Instant::now();
         assert_with_increasing_timeouts(|timeout_ms| {
             let cmd = Cmd::new("sh", ["-c", &script], Duration::from_millis(timeout_ms))
-                .grace(Duration::from_secs(600));
+                .grace(Duration::from_mins(10));
             assert!(matches!(RealHost::default().run(&cmd).unwrap_err(), RunError::TimedOut { .. }));
             std::fs::read_to_string(file.path()).unwrap() == "tidied\n"
         });

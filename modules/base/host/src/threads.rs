@@ -119,7 +119,7 @@ mod tests {
             3
         );
         assert_eq!(
-            node.run_with_watcher(Duration::from_secs(3600), |is_running| is_running(), || 7),
+            node.run_with_watcher(Duration::from_hours(1), |is_running| is_running(), || 7),
             (7, false)
         );
     }

@@ -15,9 +15,9 @@ use crate::cluster_lock;
 
 const SIGTERM_MESSAGE: &str = "it was stopped (SIGTERM)";
 /// Maximum total time that an operation may wait for other operations.
-pub(super) const MAX_WAIT: Duration = Duration::from_secs(3600);
+pub(super) const MAX_WAIT: Duration = Duration::from_hours(1);
 /// Upper limit for work that may continue as long as it makes progress. It protects against hangs.
-pub(super) const MAX_WORK_DURATION: Duration = Duration::from_secs(48 * 3600);
+pub(super) const MAX_WORK_DURATION: Duration = Duration::from_hours(48);
 const WAIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A running operation.

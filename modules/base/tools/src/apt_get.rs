@@ -10,7 +10,7 @@ use host::{Cmd, Deadline, Node, Output, Progress};
 const NONINTERACTIVE_ENV: [&str; 2] = ["DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_MODE=l"];
 /// How long to wait for apt's locks. Unattended upgrades and Proxmox VE's own refresh of the package lists hold them
 /// for minutes.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(600);
+const LOCK_TIMEOUT: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Runs apt-get. If dpkg was interrupted earlier, finishes that installation and tries again.
@@ -115,7 +115,7 @@ mod tests {
 
     use super::*;
 
-    const TIMEOUT: Duration = Duration::from_secs(900);
+    const TIMEOUT: Duration = Duration::from_mins(15);
     // The messages of apt 3.0.4 and dpkg 1.22.21.
     const LISTS_LOCKED: &str = "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 71 (python3)\nE: Unable to lock directory \
                          /var/lib/apt/lists/\n";

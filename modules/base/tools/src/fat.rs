@@ -100,7 +100,7 @@ impl<D: Read + Seek> Volume<D> {
 
 fn look_up(directory: &[u8], wanted: &str) -> Option<Entry> {
     let mut long_name = Vec::new();
-    for entry in directory.chunks_exact(ENTRY_SIZE).take_while(|entry| entry[0] != 0) {
+    for entry in directory.as_chunks::<ENTRY_SIZE>().0.iter().take_while(|entry| entry[0] != 0) {
         let attributes = entry[11];
         if entry[0] != DELETED && attributes == LONG_NAME {
             // The parts of a long name precede its entry, with the last part first.

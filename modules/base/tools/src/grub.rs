@@ -23,7 +23,7 @@ pub const FALLBACK_SCRIPT: &str = "/etc/grub.d/000_sddc_pve";
 /// The start of the entry that [`FALLBACK_SCRIPT`] provides.
 const FALLBACK_ENTRY: &str = "menuentry 'Fallback: ";
 /// Timeout for GRUB's tools. It is long because update-grub scans every disk.
-const TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Returns the menu entry of a kernel, in the form that `GRUB_DEFAULT` and grub-reboot(8) accept.
 pub fn entry(node: &Node, version: &str) -> anyhow::Result<Option<String>> {

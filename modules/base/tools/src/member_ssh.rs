@@ -91,8 +91,7 @@ mod tests {
     fn a_long_command_does_not_wait_as_long_for_its_connection() {
         let fake = Fake::standalone("pve1", "10.88.0.11");
         fake.on(|_, cmd| Some(Ok(Output { code: Some(0), stdout: cmd.line(), stderr: String::new() })));
-        let output =
-            run_at(&fake.node(), "pve2", "10.88.0.12", &["true"], Duration::from_secs(3600)).unwrap();
+        let output = run_at(&fake.node(), "pve2", "10.88.0.12", &["true"], Duration::from_hours(1)).unwrap();
         assert!(output.stdout.ends_with("-o ConnectTimeout=60 root@10.88.0.12 true"), "{}", output.stdout);
     }
 }

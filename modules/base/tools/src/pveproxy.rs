@@ -35,7 +35,7 @@ pub fn parse(text: &str) -> Access {
     let mut access = Access::default();
     for line in text.lines() {
         let line = line.trim_start();
-        let Some((name, value)) = line.strip_prefix("export ").unwrap_or(line).split_once('=') else {
+        let Some((name, value)) = line.trim_prefix("export ").split_once('=') else {
             continue;
         };
         let value = match value.chars().next() {

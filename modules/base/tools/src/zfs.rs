@@ -72,7 +72,7 @@ impl Snapshot {
     /// Returns the job's ID and the start of its run, from a name such as `__replicate_100-0_1700000000__`
     /// (PVE/ReplicationState.pm, `replication_snapshot_name`).
     pub fn replication_run(&self) -> Option<(&str, u64)> {
-        let (job, time) = self.name.strip_prefix("__replicate_")?.strip_suffix("__")?.rsplit_once('_')?;
+        let (job, time) = self.name.strip_circumfix("__replicate_", "__")?.rsplit_once('_')?;
         Some((job, time.parse().ok()?))
     }
 }

@@ -70,7 +70,7 @@ impl Removals {
 
 /// Parses an OSD ID written as `3` or `osd.3`.
 pub(super) fn parse_osd_id(requested: &str) -> Option<u32> {
-    requested.strip_prefix("osd.").unwrap_or(requested).parse().ok()
+    requested.trim_prefix("osd.").parse().ok()
 }
 
 /// Returns the node that has an OSD or has its ID reserved.

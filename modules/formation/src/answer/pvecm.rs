@@ -119,7 +119,7 @@ fn parse_addnode(name: &str, options: &[&str]) -> anyhow::Result<NewNode> {
     };
     let parse_address = |value: &str| -> anyhow::Result<String> {
         let address = value.split(',').next().unwrap_or_default();
-        let address = address.strip_prefix("address=").unwrap_or(address);
+        let address = address.trim_prefix("address=");
         let address: IpAddr = address.parse().with_context(|| format!("{value:?} is not an IP address"))?;
         Ok(address.to_string())
     };

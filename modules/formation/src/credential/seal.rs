@@ -11,7 +11,7 @@ use anyhow::{Context, bail, ensure};
 use crypto_box::{PublicKey, SecretKey};
 use formats::corosync_conf::AUTHKEY_SIZES;
 use formats::{base64, pasted_text};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use host::paths::{RUNTIME_DIR, STATE_DIR};
 use host::{FileMode, Node};
 use serde::{Deserialize, Serialize};
@@ -28,10 +28,10 @@ const USER_KEY_PATH: &str = "/var/lib/sddc-pve/asker-key.json";
 const HOST_KEYS: [&str; 3] =
     ["/etc/ssh/ssh_host_ed25519_key", "/etc/ssh/ssh_host_ecdsa_key", "/etc/ssh/ssh_host_rsa_key"];
 /// How long a join key, and data encrypted for it, remains valid.
-const LIFETIME: Duration = Duration::from_secs(3600);
+const LIFETIME: Duration = Duration::from_hours(1);
 /// The lifetime of the dedicated user's join key, equal to the maximum lifetime of a token. Data encrypted for the key
 /// has its own, shorter lifetime.
-const USER_KEY_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
+const USER_KEY_LIFETIME: Duration = Duration::from_hours(7 * 24);
 /// Tolerated clock skew between two nodes, in seconds. Skew does not affect corosync, but it does affect certificates.
 const CLOCK_LEEWAY: u64 = 300;
 
@@ -225,8 +225,8 @@ pub fn open_with_permanent_key(node: &Node, sealed: &str) -> anyhow::Result<Zero
 fn permanent_key(node: &Node) -> anyhow::Result<Option<SecretKey>> {
     for path in HOST_KEYS {
         if let Some(host_key) = node.read_bytes(path)?.map(Zeroizing::new).filter(|key| !key.is_empty()) {
-            let mac =
-                <Hmac<Sha256> as Mac>::new_from_slice(&host_key).expect("HMAC accepts a key of any length");
+            let mac = <Hmac<Sha256> as KeyInit>::new_from_slice(&host_key)
+                .expect("HMAC accepts a key of any length");
             let derived = mac.chain_update("sddc.pve join token").finalize().into_bytes();
             return Ok(Some(SecretKey::from(<[u8; 32]>::from(derived))));
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use formats::base64;
 use formats::etc_pve::{self, Kind, Subject};
 use formats::storages::Storage;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use host::Node;
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;

@@ -312,7 +312,7 @@ fn interface_from_link(link: &Link, members: &str, node_address: IpAddr) -> Inte
         }
         _ => Vec::new(),
     };
-    let mtu = (MTU, Some(link.mtu.to_string()).filter(|_| link.mtu != 1500));
+    let mtu = (MTU, (link.mtu != 1500).then(|| link.mtu.to_string()));
     iface.settings.extend(settings.into_iter().chain([mtu]).filter_map(|(key, value)| Some((key, value?))));
     iface.normalise();
     iface

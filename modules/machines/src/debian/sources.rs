@@ -50,7 +50,7 @@ pub(super) const KERNEL: &str = "proxmox-default-kernel";
 const PIN: &str = "/etc/apt/preferences.d/sddc-pve-grub";
 /// GRUB packages, one of which is recommended by every Proxmox kernel (pve-kernel, `debian/control.in`).
 const LOADERS: [&str; 3] = ["grub-pc", "grub-efi-amd64", "grub-efi-ia32"];
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(600);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Returns the Debian release that the host runs, or an error for any other system.
 pub(super) fn release(node: &Node) -> anyhow::Result<&'static Release> {
@@ -134,7 +134,7 @@ impl Repository {
             }
         }
         let mirror = request.mirror.trim().trim_end_matches('/');
-        let mirror = mirror.strip_suffix("/pve").unwrap_or(mirror);
+        let mirror = mirror.trim_suffix("/pve");
         let key = request.key.clone().unwrap_or_else(|| format!("{mirror}/{}", release.key));
         for url in [mirror, &key] {
             let is_url = url.contains(":/") && !url.contains(|c: char| c.is_whitespace() || c.is_control());

@@ -99,8 +99,7 @@ impl DesiredInterface {
         let is_vlan_aware = self.vlan_aware.or(self.vlans.as_ref().map(|_| true));
         let mode = self.mode.as_deref().map(|mode| if mode == "lacp" { LACP } else { mode });
         // active-backup is the default because it needs no switch configuration.
-        let mode =
-            mode.or(Some("active-backup").filter(|_| self.slaves.is_some() && previous_mode.is_none()));
+        let mode = mode.or((self.slaves.is_some() && previous_mode.is_none()).then_some("active-backup"));
         let requested = [
             (PORTS, self.ports.as_ref().map(|ports| ports.join(" "))),
             (

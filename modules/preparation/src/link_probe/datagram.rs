@@ -5,7 +5,7 @@
 //! "SPL1" kind link session:8 sequence:4 length from… length to… padding… tag:32
 //! ```
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
 

@@ -139,7 +139,7 @@ fn version_1_copies_are_pruned_before_newer_ones() {
     let names: Vec<String> = (0..10).map(|day| format!("17975{day}0103-536-reset-993.tar.gz")).collect();
     names.iter().for_each(|name| fake.write(&format!("{dir}/{name}"), "a copy"));
     // One day after the newest copy.
-    fake.machine().booted = UNIX_EPOCH + Duration::from_secs(1_797_600_000);
+    fake.machine().booted = UNIX_EPOCH + Duration::from_mins(29960000);
     let journal_dir = fake.path(JOURNALS);
     std::fs::remove_dir_all(journal_dir).unwrap();
 

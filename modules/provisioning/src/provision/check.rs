@@ -206,7 +206,7 @@ fn are_brackets_closed(pattern: &str) -> bool {
     let mut rest = pattern;
     while let Some((_, after_bracket)) = rest.split_once('[') {
         // A `]` in the first position is an ordinary character.
-        let class = after_bracket.strip_prefix('!').unwrap_or(after_bracket);
+        let class = after_bracket.trim_prefix('!');
         let Some((index, _)) = class.char_indices().skip(1).find(|(_, character)| *character == ']') else {
             return false;
         };

@@ -40,12 +40,12 @@ const LOCK: &str = "/run/sddc-pve/start.lock";
 const WARNINGS_FILE: &str = "/run/sddc-pve/start.warnings";
 /// How long to wait for missing members and OSDs, and then again for storages. Boot times differ by minutes between
 /// servers.
-pub(super) const BOOT_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const BOOT_TIMEOUT: Duration = Duration::from_mins(10);
 /// How long a failed guest start is retried. A guest's storage may come up later than the nodes.
-const RETRY_PERIOD: Duration = Duration::from_secs(3600);
+const RETRY_PERIOD: Duration = Duration::from_hours(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for starting all guests of a node, not counting their startup delays.
-pub const START_TIMEOUT: Duration = Duration::from_secs(3 * 3600);
+pub const START_TIMEOUT: Duration = Duration::from_hours(3);
 /// The poll interval. It is long because each `ceph` call starts Python and takes CPU time from the daemons being
 /// waited for.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);

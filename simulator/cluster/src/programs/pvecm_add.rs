@@ -99,7 +99,8 @@ impl Join<'_> {
 
     /// Returns the options that the member needs to add the node, without their dashes.
     fn node_options(&self) -> impl Iterator<Item = (&str, &str)> {
-        let pairs = self.options.chunks_exact(2).map(|pair| (pair[0].trim_start_matches('-'), pair[1]));
+        let pairs =
+            self.options.as_chunks().0.iter().map(|[name, value]| (name.trim_start_matches('-'), *value));
         pairs.filter(|(name, _)| !["fingerprint", "use_ssh"].contains(name))
     }
 

@@ -18,7 +18,7 @@ const FOUR_MODULES_OF_1_3: &str =
 const ROOT_PASSWORD: &str = "correct horse: 100% battery";
 const ADMIN_USER: &str = "clusteradmin";
 /// The default of `pve_join_token_ttl`. No key that `site` issues is valid for longer.
-const MAX_KEY_LIFETIME: Duration = Duration::from_secs(3600);
+const MAX_KEY_LIFETIME: Duration = Duration::from_hours(1);
 /// The comment on the section that the `ssh` method adds to root's SSH configuration.
 const SSH_CONFIG_SECTION: &str = "# sddc.pve, for the time of a join";
 const PASSWORD_TIMER: &str = "sddc-pve-restore-password.timer";

@@ -176,7 +176,7 @@ impl Scenario {
             case::settle(&simulation);
             (self.prepare)(&simulation);
             // Let everything reach the disks.
-            simulation.wait_for(std::time::Duration::from_secs(600), |_| false);
+            simulation.wait_for(std::time::Duration::from_mins(10), |_| false);
             let start = Mutex::new(case::end(&simulation).copy());
             Prepared { start, clean: OnceLock::new() }
         })

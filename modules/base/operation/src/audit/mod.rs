@@ -161,12 +161,12 @@ fn append_chained(node: &Node, entry: Entry) -> anyhow::Result<String> {
 /// Appends a line completely or not at all. It starts on a new line even if a power failure truncated the previous one.
 fn append_line(file: &mut dyn File, line: &str) -> std::io::Result<()> {
     let length = file.seek(SeekFrom::End(0))?;
-    let mut last_byte = [b'\n'];
+    let mut last_byte = *b"\n";
     if length > 0 {
         file.seek(SeekFrom::End(-1))?;
         file.read_exact(&mut last_byte)?;
     }
-    let text = if last_byte == [b'\n'] { line.to_owned() } else { format!("\n{line}") };
+    let text = if last_byte == *b"\n" { line.to_owned() } else { format!("\n{line}") };
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync());
     if written.is_err() {
         file.set_len(length)?;

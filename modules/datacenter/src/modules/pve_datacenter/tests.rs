@@ -37,7 +37,7 @@ fn edit_section(machine: &mut Machine, path: &str, header: &str, verb: &str, pai
         pairs.iter().filter(|(key, _)| is_stored(key)).map(|(key, value)| format!("\t{key} {value}")),
     );
     let edited = lines.join("\n");
-    let sections = others.into_iter().chain(Some(&*edited).filter(|_| verb != "delete"));
+    let sections = others.into_iter().chain((verb != "delete").then_some(&*edited));
     machine.write(path, sections.map(|block| format!("{block}\n\n")).collect::<String>());
 }
 

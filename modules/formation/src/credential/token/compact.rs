@@ -20,7 +20,7 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, ensure};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
 use super::pin::{Family, Pin};

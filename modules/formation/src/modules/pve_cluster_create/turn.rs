@@ -11,7 +11,7 @@ use super::checked::CheckedNodes;
 use crate::admission::join_lock;
 
 /// The longest total wait, as for a joining node.
-const MAX_WAIT: Duration = Duration::from_secs(3600);
+const MAX_WAIT: Duration = Duration::from_hours(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Waits until no node is joining, apart from the checked ones, and returns the lock that keeps further admissions out.

@@ -269,7 +269,7 @@ impl Prober {
         if largest_passing + 1 < smallest_failing {
             Some(largest_passing + (smallest_failing - largest_passing) / 2)
         } else {
-            Some(smallest_failing).filter(|_| !is_confirmed)
+            (!is_confirmed).then_some(smallest_failing)
         }
     }
 }

@@ -148,7 +148,7 @@ fn with_lab_addresses(text: &str) -> String {
     networks.fold(text.to_owned(), |text, (documented, link)| {
         let address = first.address(link);
         text.replace(&format!("{documented}0/24"), &link.subnet())
-            .replace(&format!("{documented}2"), address.strip_suffix('1').unwrap_or(&address))
+            .replace(&format!("{documented}2"), address.trim_suffix('1'))
     })
 }
 

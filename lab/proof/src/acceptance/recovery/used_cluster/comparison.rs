@@ -13,7 +13,7 @@ impl Announcements {
     pub fn parse(text: &str, playbook: &str) -> Result<Announcements> {
         let (mut entries, mut applies) = (Vec::new(), false);
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-            if let Some(names) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+            if let Some(names) = line.strip_circumfix('[', ']') {
                 applies = names.split(' ').any(|name| name == "all" || name == playbook);
             } else if applies {
                 let (words, difference) =

@@ -66,6 +66,7 @@ struct Peer {
 impl Peer {
     /// Connects and completes the handshake. Returns the stream and the fingerprint of the presented certificate.
     fn connect(&self, pin: Option<Fingerprint>) -> Result<(Stream, Fingerprint), HttpsError> {
+        #[expect(deprecated, reason = "see the decision on ring in docs/contributing/decisions.md")]
         let provider = Arc::new(ring::default_provider());
         let verifier = Arc::new(PinVerifier {
             algorithms: provider.signature_verification_algorithms,

@@ -113,6 +113,7 @@ impl Signer for P521Key {
 }
 
 fn config(version: &'static SupportedProtocolVersion, Identity(certificate, key): Identity) -> ServerConfig {
+    #[expect(deprecated, reason = "see the decision on ring in docs/contributing/decisions.md")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = match PrivateKeyDer::try_from(key) {
         Ok(key) => provider.key_provider.load_private_key(key).unwrap(),

@@ -214,7 +214,7 @@ fn deadlocked_unit_from_an_earlier_release_is_stopped_first() {
             .then(|| Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() }))
     });
     let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
-    plan.apply(&node, Duration::from_secs(600)).unwrap();
+    plan.apply(&node, Duration::from_mins(10)).unwrap();
     assert!(fake.calls().contains(&format!("systemctl stop {UNIT}")));
     assert!(!inspect(&node, &ports(), &group(), TIMEOUT).unwrap().is_needed());
 }
@@ -229,7 +229,7 @@ fn hanging_command_is_reported_within_a_minute() {
             .then(|| Err(RunError::TimedOut { line: cmd.line(), timeout: cmd.timeout, tail: String::new() }))
     });
     let plan = inspect(&node, &ports(), &group(), TIMEOUT).unwrap();
-    let error = plan.apply(&node, Duration::from_secs(600)).unwrap_err().to_string();
+    let error = plan.apply(&node, Duration::from_mins(10)).unwrap_err().to_string();
     assert!(
         error.starts_with(&format!("\"systemctl reload-or-restart {UNIT}\" did not finish within 50 s")),
         "{error}"

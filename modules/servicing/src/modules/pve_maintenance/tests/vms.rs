@@ -209,7 +209,7 @@ fn migrations_may_take_longer_than_the_timeout() {
     fake.on(|machine, cmd| {
         if cmd.line().starts_with("qm migrate") {
             assert!(cmd.has_idle_timeout);
-            machine.clock += Duration::from_secs(7200);
+            machine.clock += Duration::from_hours(2);
         }
         None
     });
