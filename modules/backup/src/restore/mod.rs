@@ -68,7 +68,7 @@ pub fn is_member(node: &Node) -> anyhow::Result<bool> {
 /// File contents by absolute path. A directory is `None`.
 pub type Files = BTreeMap<String, Option<Vec<u8>>>;
 
-/// Returns the files to write to /etc/pve, except corosync.conf, and warnings for the user.
+/// Returns the files to write to /etc/pve, except corosync.conf and the cluster's ID, and warnings for the user.
 pub fn files_to_restore(archive: &Archive, lost_nodes: &[&String]) -> (Files, Vec<String>) {
     let (mut files, mut warnings) = (Files::new(), Vec::new());
     for (path, content) in archive.entries.iter().filter(|(path, _)| path.starts_with("etc/pve/")) {
@@ -78,6 +78,14 @@ pub fn files_to_restore(archive: &Archive, lost_nodes: &[&String]) -> (Files, Ve
         if !is_identity_file && path != SHARED_CONF && !IN_PROGRESS_MARKERS.contains(&path.as_str()) {
             files.insert(path, content.clone());
         }
+    }
+    // Only pmxcfs may write or remove this file (pve-cluster `cfs-plug-memdb.c`).
+    if files.remove(pmxcfs::CLUSTER_ID).is_some() {
+        warnings.push(format!(
+            "Proxmox VE does not allow {} to be restored, so the cluster gets a new ID: check that any \
+             third-party backup software still recognises the guests",
+            pmxcfs::CLUSTER_ID
+        ));
     }
     let paths = files.iter().filter(|(_, content)| content.is_some()).map(|(path, _)| path);
     warnings.extend(etc_pve::list_unknown(paths).map(|list| {
@@ -120,9 +128,8 @@ impl Request {
     fn write_files(&self, node: &Node) -> anyhow::Result<()> {
         let existing_files =
             cluster_files(node)?.entries.into_iter().filter(|(_, content)| content.is_some());
-        for path in
-            existing_files.map(|(path, _)| format!("/{path}")).filter(|path| !self.files.contains_key(path))
-        {
+        let is_obsolete = |path: &String| !self.files.contains_key(path) && path != pmxcfs::CLUSTER_ID;
+        for path in existing_files.map(|(path, _)| format!("/{path}")).filter(is_obsolete) {
             node.remove(&path)?;
         }
         for (path, content) in &self.files {

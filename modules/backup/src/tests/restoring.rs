@@ -234,3 +234,19 @@ fn unknown_file_is_restored_and_reported() {
     assert!(warnings.concat().contains("does not know /etc/pve/ha/future.cfg: check"), "{warnings:?}");
     assert!(files.contains_key("/etc/pve/ha/future.cfg"));
 }
+
+#[test]
+fn node_keeps_its_cluster_id_whether_or_not_the_archive_has_one() {
+    use formats::pmxcfs::CLUSTER_ID;
+    for is_archived in [false, true] {
+        let (original, fake) = (member(), fresh_node(1));
+        if is_archived {
+            original.write(CLUSTER_ID, "archived\n");
+        }
+        fake.write(CLUSTER_ID, "own\n");
+        let result = restore(&fake, &archive_text(&original), &inventory(&fake));
+        assert_msg_contains(&result, "has restored");
+        assert_eq!(fake.machine().read(CLUSTER_ID), "own\n");
+        assert_eq!(json!(result.get("warnings")).to_string().contains("gets a new ID"), is_archived);
+    }
+}
