@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use host::{Cmd, Node};
+use host::{Cmd, Deadline, Node, Progress};
 
 /// The parsed output of `ha-manager status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,10 +84,25 @@ pub fn status(node: &Node, timeout: Duration) -> anyhow::Result<Status> {
 }
 
 /// Enables or disables maintenance mode, in which the HA manager moves the guests off a node.
+///
+/// Since pve-ha-manager 5.2.7, the command fails for a node that the manager has not yet seen online
+/// (PVE/CLI/ha_manager.pm). Enabling then waits for the manager, and there is nothing to disable.
 pub fn set_maintenance(node: &Node, name: &str, is_enabled: bool, timeout: Duration) -> anyhow::Result<()> {
     let verb = if is_enabled { "enable" } else { "disable" };
-    node.run_ok(&Cmd::new("ha-manager", ["crm-command", "node-maintenance", verb, name], timeout))?;
-    Ok(())
+    let command = Cmd::new("ha-manager", ["crm-command", "node-maintenance", verb, name], timeout);
+    let is_early = |error: &anyhow::Error| {
+        ["not tracked by HA yet", "node is not online"]
+            .iter()
+            .any(|reason| error.to_string().contains(reason))
+    };
+    let awaited = format!("the HA manager to see {name} online");
+    Deadline::after(node, timeout).wait(node, &awaited, Duration::from_secs(2), || {
+        match node.run_ok(&command) {
+            Err(error) if !is_early(&error) => Err(error),
+            Err(error) if is_enabled => Ok(Progress::Pending(error.to_string())),
+            _ => Ok(Progress::Done(())),
+        }
+    })
 }
 
 /// Requests that a resource moves to a node, in the way that the HA manager itself moves it.
@@ -132,12 +147,36 @@ fn parse(text: &str) -> Status {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
     use fake::golden;
 
     use super::*;
 
     fn captured_status(case: &str) -> Status {
         parse(&golden::stdout(&format!("61-ha/{case}")))
+    }
+
+    #[test]
+    fn maintenance_waits_only_for_a_manager_that_has_not_seen_the_node() {
+        for (is_enabled, reason, failures, expected) in [
+            (true, "not tracked by HA yet", 3, (true, 4)),
+            (true, "node is not online", 3, (true, 4)),
+            (true, "node is not online", 99, (false, 6)),
+            (true, "HA stack is disarmed", 3, (false, 1)),
+            (false, "not tracked by HA yet", 3, (true, 1)),
+        ] {
+            let (fake, calls) = (fake::Fake::standalone("pve3", "10.88.0.13"), Arc::new(AtomicU32::new(0)));
+            let counter = calls.clone();
+            fake.on(move |_, _| {
+                let stderr = format!("cannot enable maintenance mode for node 'pve3' - {reason}\n");
+                let output = host::Output { code: Some(255), stdout: String::new(), stderr };
+                (counter.fetch_add(1, Ordering::Relaxed) < failures).then_some(Ok(output))
+            });
+            let result = set_maintenance(&fake.node(), "pve3", is_enabled, Duration::from_secs(10));
+            assert_eq!((result.is_ok(), calls.load(Ordering::Relaxed)), expected, "{reason}: {result:?}");
+        }
     }
 
     #[test]

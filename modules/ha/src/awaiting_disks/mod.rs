@@ -20,7 +20,7 @@ use crate::forecast::recovery::{self, HaGuest};
 use crate::forecast::waiting_nodes::must_wait;
 pub use crate::forecast::waiting_nodes::{REMEDY, describe, nodes};
 use crate::forecast::{Change, Cluster, HaChange};
-use crate::{COMMAND_QUEUE_FILE, Config, HA_MANAGER_TIMEOUT, rearm_unit, recoverable};
+use crate::{COMMAND_QUEUE_FILE, Config, rearm_unit, recoverable};
 
 /// The content of a marker once the manager has accepted the request. It is not repeated, because the administrator may
 /// have ended the maintenance on purpose.
@@ -161,8 +161,8 @@ fn request_maintenance(node: &Node, name: &str) -> anyhow::Result<()> {
     node.write(&marker(name), REQUESTED.as_bytes(), FileMode::Private).map(drop)
 }
 
-/// Sends the command until it has taken effect. The manager drops a request for a node that it has not seen online yet
-/// (PVE/HA/Manager.pm, `update_crm_commands`).
+/// Sends the command until it has taken effect. An older manager drops a request for a node that it has not seen online
+/// yet (PVE/HA/Manager.pm, `update_crm_commands`).
 fn set_maintenance(node: &Node, name: &str, is_enabled: bool) -> anyhow::Result<()> {
     let command = format!("{}-node-maintenance {name}", if is_enabled { "enable" } else { "disable" });
     let mut is_sent = false;
@@ -176,7 +176,7 @@ fn set_maintenance(node: &Node, name: &str, is_enabled: bool) -> anyhow::Result<
             return Ok(Progress::Done(()));
         }
         if is_enabled || !is_sent {
-            ha_manager::set_maintenance(node, name, is_enabled, HA_MANAGER_TIMEOUT)?;
+            ha_manager::set_maintenance(node, name, is_enabled, TIMEOUT)?;
             is_sent = true;
         }
         Ok(Progress::Pending("the mode has not changed".to_owned()))
