@@ -8,6 +8,9 @@ use formats::guest_file::Kind;
 pub fn difference(kind: Kind, archived: &[u8], current: &[u8]) -> Option<&'static str> {
     let [archived, current] =
         [archived, current].map(|bytes| guest_config::parse(kind, &String::from_utf8_lossy(bytes)));
+    if let Some((archived_uid, current_uid)) = archived.uid.as_ref().zip(current.uid.as_ref()) {
+        return (archived_uid != current_uid).then_some("its unique ID differs");
+    }
     if let Some((archived_uuid, current_uuid)) = archived.uuid.as_ref().zip(current.uuid.as_ref()) {
         return (!archived_uuid.eq_ignore_ascii_case(current_uuid)).then_some("its UUID differs");
     }

@@ -58,7 +58,9 @@ pub(super) fn restore_root_login_setting(run: &mut Run<'_>) -> anyhow::Result<()
     let before = String::from_utf8_lossy(&before);
     let current = String::from_utf8_lossy(&current);
     let other_lines = |text: &str| {
-        let others = text.lines().filter(|line| !line.trim().is_empty() && !line.contains(SETTING));
+        // Proxmox VE replaces the keyword in any case, as sshd reads it.
+        let is_setting = |line: &str| line.to_lowercase().contains(&SETTING.to_lowercase());
+        let others = text.lines().filter(|line| !line.trim().is_empty() && !is_setting(line));
         others.map(str::to_owned).collect::<Vec<_>>()
     };
     // After a crash, the administrator may have edited the file. It is then left alone.

@@ -36,6 +36,7 @@ fn different_guest_with_the_same_id_is_not_overwritten() {
     for (only, path, archived, current, reason) in [
         ("100", VM, "name: web\nsmbios1: uuid=1\n", "name: web\nsmbios1: uuid=2\n", "its UUID differs"),
         ("firewall/100.fw", VM, "smbios1: uuid=1\n", "smbios1: uuid=2\n", "its UUID differs"),
+        ("101", CT, "hostname: db\nmeta: uid=a\n", "hostname: db\nmeta: uid=b\n", "its unique ID differs"),
         ("101", CT, &nic(1), &nic(2), "its MAC addresses differ"),
         ("101", CT, &nic(1), "hostname: other\n", "its name differs"),
         ("100", VM, "name: web\n", "name: web\nlock: migrate\n", "VM 100 is locked (migrate)"),
@@ -56,6 +57,7 @@ fn same_guest_is_restored_despite_other_changes_and_without_its_backup_lock() {
     let nic = "net0: name=eth0,hwaddr=BC:24:11:00:00:01\n";
     for (only, path, archived, current) in [
         ("vm:100", VM, "name: web\nsmbios1: base64=1,uuid=A\n", "name: renamed\nsmbios1: uuid=a\n"),
+        ("ct:101", CT, "hostname: db\nmeta: uid=a\n", "hostname: renamed\nmeta: rtime=2,uid=a\n"),
         ("ct:101", CT, &format!("hostname: db\n{nic}"), &format!("hostname: renamed\n{nic}")),
         ("100", VM, "name: web\nsmbios1: uuid=1\n", ""),
     ] {

@@ -12,8 +12,8 @@ use crate::property_string::{self, flag, get, get_default};
 pub struct GuestConfig {
     /// The guest's name.
     pub name: Option<String>,
-    /// Whether the guest has the unique ID that Proxmox VE 9.3 stores in `meta`.
-    pub has_uid: bool,
+    /// The unique ID that Proxmox VE 9.3 stores in `meta`.
+    pub uid: Option<String>,
     /// The Unix time at which a virtual machine was created. Proxmox VE records none for a container.
     pub created_at: Option<u64>,
     /// The UUID in a virtual machine's SMBIOS data.
@@ -257,7 +257,7 @@ pub fn interpret(part: &Part) -> GuestConfig {
                     .unwrap_or(DEFAULT_MEMORY);
             }
             "meta" => {
-                config.has_uid = get(value, "uid").is_some();
+                config.uid = get(value, "uid").map(str::to_owned);
                 config.created_at = get(value, "ctime").and_then(|time| time.parse().ok());
             }
             "smbios" => config.uuid = get(value, "uuid").map(str::to_owned),

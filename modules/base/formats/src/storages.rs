@@ -18,8 +18,20 @@ const LOCAL: &str = "dir: local\n\tpath /var/lib/vz\n\tcontent backup,images,iso
 
 /// The storage types that are always shared (PVE/Storage/Plugin.pm, `@SHARED_STORAGE`), including those of earlier
 /// versions.
-const SHARED_TYPES: [&str; 11] =
-    ["iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "pbs", "glusterfs", "sheepdog"];
+const SHARED_TYPES: [&str; 12] = [
+    "iscsi",
+    "nfs",
+    "cifs",
+    "rbd",
+    "cephfs",
+    "iscsidirect",
+    "zfs",
+    "drbd",
+    "pbs",
+    "nvmeof",
+    "glusterfs",
+    "sheepdog",
+];
 
 /// The storage types that Proxmox VE mounts itself (`activate_storage` in their plugins in PVE/Storage).
 const MOUNTED_TYPES: [&str; 4] = ["nfs", "cifs", "cephfs", "glusterfs"];
@@ -183,7 +195,7 @@ impl Storages {
     pub fn servers(&self) -> Vec<Server> {
         let mut servers = Vec::new();
         for storage in self.iter().filter(|storage| storage.is_enabled()) {
-            for key in ["server", "server2", "portal", "monhost"] {
+            for key in ["server", "server2", "portal", "portals", "monhost"] {
                 let has_block_devices = !key.starts_with("server");
                 let hosts = storage.list(key).into_iter().filter_map(monitor_address);
                 servers.extend(hosts.map(|host| Server {
@@ -229,7 +241,9 @@ impl Storage {
         let default = match self.kind.as_str() {
             "dir" | "btrfs" | "lvmthin" | "zfspool" => Some(vec!["images", "rootdir"]),
             "pbs" | "cephfs" => Some(vec!["backup"]),
-            "nfs" | "cifs" | "lvm" | "rbd" | "zfs" | "iscsi" | "iscsidirect" => Some(vec!["images"]),
+            "nfs" | "cifs" | "lvm" | "rbd" | "zfs" | "iscsi" | "iscsidirect" | "nvmeof" => {
+                Some(vec!["images"])
+            }
             _ => None,
         };
         Some(self.names("content").or(default)?.into_iter().filter(|content| *content != "none").collect())
@@ -335,6 +349,16 @@ mod tests {
         assert_eq!(Storages::parse(text).shared("pve1"), ["nas", "san", "backup"]);
         assert_eq!(Storages::parse(text).shared("pve3"), ["nas", "san"]);
         assert!(Storages::parse("").shared("pve1").is_empty());
+    }
+
+    #[test]
+    fn nvme_over_fabrics_is_shared_and_has_several_portals() {
+        let storages =
+            Storages::parse("nvmeof: san\n\tportals 10.0.0.5:4420,[fd00::5]:4420\n\tsubsysnqn nqn.a:b\n");
+        assert_eq!(storages.shared("pve1"), ["san"]);
+        assert!(storages.accepts_content("san", "images") && !storages.accepts_content("san", "rootdir"));
+        let servers = storages.servers().into_iter().filter(|server| server.has_block_devices);
+        assert_eq!(servers.map(|server| server.host).collect::<Vec<_>>(), ["10.0.0.5", "fd00::5"]);
     }
 
     #[test]

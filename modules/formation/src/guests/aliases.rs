@@ -15,7 +15,7 @@ use super::{CRON, ClusterResources, GuestImport, JOBS, jobs, secrets, storages};
 /// For each storage type: the properties that identify the data, and the property that names its server. A server has
 /// many names and addresses, so different values do not prove that the servers differ. All properties are compared for
 /// any other type.
-const LOCATIONS: [(&str, &[&str], &str); 15] = [
+const LOCATIONS: [(&str, &[&str], &str); 16] = [
     ("btrfs", &["path", "content-dirs"], ""),
     ("cephfs", &["fs-name", "subdir", "content-dirs"], "monhost"),
     ("cifs", &["share", "subdir", "content-dirs"], "server"),
@@ -27,6 +27,7 @@ const LOCATIONS: [(&str, &[&str], &str); 15] = [
     ("lvm", &["vgname"], ""),
     ("lvmthin", &["vgname", "thinpool"], ""),
     ("nfs", &["export", "content-dirs"], "server"),
+    ("nvmeof", &["subsysnqn"], ""),
     ("pbs", &["datastore", "namespace"], "server"),
     ("rbd", &["pool", "namespace"], "monhost"),
     ("zfs", &["pool"], "portal"),

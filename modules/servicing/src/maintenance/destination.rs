@@ -117,7 +117,7 @@ fn rejection_reason(
     });
     let keeps_uid = |name: &str| capabilities.capacities.get(name)?.keeps_guest_uid;
     let drops_uid = keeps_uid(own_name) == Some(true) && keeps_uid(node) == Some(false);
-    let uid_refusal = (candidate.guest.config.has_uid && drops_uid).then(|| {
+    let uid_refusal = (candidate.guest.config.uid.is_some() && drops_uid).then(|| {
         format!(
             "Proxmox VE refuses to migrate it to {node}, whose older version would drop the guest's unique ID: update \
              {node} first, for example with sddc.pve.update"

@@ -79,9 +79,12 @@ pub(super) static ROWS: &[Row] = &[
             ("base", List, Storage),
             ("server", List, Host),
             ("portal", List, Host),
+            ("portals", List, Host),
             ("monhost", List, Host),
         ],
     ),
+    files(Settings, &["multipath.cfg"]).with(Sections, &[NODES]),
+    files(Settings, &["multipath-overrides.conf"]),
     files(StorageSecret, &["priv/storage/{storage}.master.pem", "priv/storage/{storage}.*"]),
     files(StorageSecret, &["priv/ceph/{storage}.*", "priv/{storage}.cred", "priv/zfs/*"]),
     // ceph.conf has the names and addresses of the nodes with daemons, which only Ceph's own tools may change.

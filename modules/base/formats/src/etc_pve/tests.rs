@@ -69,6 +69,7 @@ fn only_unknown_files_are_listed() {
 fn name_is_replaced_only_where_it_means_the_node() {
     for (file, text) in [
         ("storage.cfg", "lvmthin: pve\r\n\tvgname pve\r\n  nodes\tpve2;@ pve-3 \r\n"),
+        ("multipath.cfg", "wwid: nvme.8086-a:b\n\talias pve\n\tnodes @,pve2\n"),
         ("jobs.cfg", "vzdump: daily\n\tcomment node pve\n\tnode @\n"),
         ("vzdump.cron", "0 2 * * 6  root vzdump --node @ --storage pve\n0 3 * * 6 root #vzdump --node='@'\n"),
         ("replication.cfg", "local: 100-0\n\ttarget\t@\n\tsource pve2\n"),

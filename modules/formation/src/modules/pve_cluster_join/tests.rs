@@ -98,12 +98,14 @@ fn node_keeps_its_own_files_and_reports_the_settings_that_it_loses() {
 #[test]
 fn root_login_stays_as_restricted_as_membership_allows() {
     const CONFIG: &str = "/etc/ssh/sshd_config";
-    for (before, after, expects_warning) in
-        [("prohibit-password", "prohibit-password", false), ("no", "prohibit-password", true)]
-    {
+    for (before, after, expects_warning) in [
+        ("PermitRootLogin prohibit-password", "PermitRootLogin prohibit-password", false),
+        ("permitrootlogin prohibit-password", "permitrootlogin prohibit-password", false),
+        ("PermitRootLogin no", "PermitRootLogin prohibit-password", true),
+    ] {
         let fake = joiner();
         with_peer(&fake, one_node().0, one_node().1);
-        fake.write(CONFIG, format!("PermitRootLogin {before}\n"));
+        fake.write(CONFIG, format!("{before}\n"));
         fake.on(|machine, cmd| {
             if cmd.line().starts_with("pvecm add") {
                 machine.write(CONFIG, "PermitRootLogin yes\n");
@@ -116,7 +118,7 @@ fn root_login_stays_as_restricted_as_membership_allows() {
             }))
         });
         let result = call(&fake, api_args());
-        assert_eq!(fake.machine().read(CONFIG), format!("PermitRootLogin {after}\n"), "{result:?}");
+        assert_eq!(fake.machine().read(CONFIG), format!("{after}\n"), "{result:?}");
         assert_eq!(
             json!(result.get("warnings")).to_string().contains("did not allow root to log in"),
             expects_warning,
