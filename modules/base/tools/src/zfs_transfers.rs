@@ -84,8 +84,10 @@ fn parse(text: &str) -> Vec<Transfer> {
             (other.pid == import.parent && is_sshd)
                 || (other.parent == import.pid && other.arguments_of("zfs", "recv").is_some())
         };
+        // Since pve-storage 9.1.15, the volume ID follows the options, none of which contains a colon.
+        let volume_id = arguments.iter().find(|argument| argument.contains(':'))?;
         Some(Transfer {
-            volume: volume_name(arguments.first()?).to_owned(),
+            volume: volume_name(volume_id).to_owned(),
             replicated_guest: job.and_then(|job| job.split('-').next()?.parse().ok()),
             pid: import.pid.to_owned(),
             awaited_pids: processes
@@ -96,4 +98,25 @@ fn parse(text: &str) -> Vec<Transfer> {
         })
     };
     processes.iter().filter_map(transfer).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn volume_is_found_before_and_after_the_options() {
+        let options =
+            "-with-snapshots 1 -snapshot __replicate_100-0_17__ -allow-rename 0 -base __replicate_100-0_9__";
+        for arguments in [
+            format!("tank:vm-100-disk-0 zfs - {options}"),
+            format!("{options} -- tank:vm-100-disk-0 zfs -"),
+            format!("{options} -- tank:vm-100-disk-0 zfs tcp://10.0.0.0/24"),
+        ] {
+            let [transfer] = &parse(&format!("71 70 perl /usr/sbin/pvesm import {arguments}\n"))[..] else {
+                panic!("no transfer in {arguments}");
+            };
+            assert_eq!((&*transfer.volume, transfer.replicated_guest), ("vm-100-disk-0", Some(100)));
+        }
+    }
 }
