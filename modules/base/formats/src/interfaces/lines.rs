@@ -147,7 +147,12 @@ fn parse_option(lines: &[Line<'_>], index: usize, stanza: &Stanza) -> Option<Lin
             commands::route(&line.text, &stanza.name).map_or(LineKind::Custom, LineKind::Route)
         }
         [key, ref values @ ..] => {
-            let key = if key == "slaves" { SLAVES.to_owned() } else { key.replace('_', "-") };
+            let key = key.replace('_', "-");
+            let key = match key.as_str() {
+                "slaves" | "bond-ports" => SLAVES,
+                "bridge-trunk" => "bridge-vids",
+                other => other,
+            };
             let setting = SETTINGS.into_iter().find(|setting| *setting == key);
             setting.map_or(LineKind::Custom, |key| LineKind::Setting(key, values.join(" ")))
         }

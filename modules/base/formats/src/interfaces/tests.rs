@@ -50,6 +50,17 @@ fn legacy_option_names_and_disabled_flags_are_normalised() {
 }
 
 #[test]
+fn aliases_of_ifupdown2_are_recognised() {
+    let text = |slaves: &str, vids: &str| {
+        format!(
+            "iface bond0 inet manual\n {slaves} eno1\niface vmbr0 inet manual\n bridge-ports bond0\n \
+             bridge-vlan-aware yes\n {vids} 10 20\n"
+        )
+    };
+    assert_eq!(body(&text("bond-ports", "bridge-trunk")), body(&text("bond-slaves", "bridge-vids")));
+}
+
+#[test]
 fn invalid_address_is_an_error() {
     let error = Interfaces::parse("iface eno1 inet static\n address ${mine}\n").unwrap_err();
     assert_eq!(error.to_string(), "cannot parse \"address ${mine}\" in the definition of eno1");
