@@ -17,7 +17,7 @@ pub const SUBSCRIPTION: &str = "/etc/subscription";
 pub const MASKED: &str = "a symbolic link to \"/dev/null\"";
 /// Host configuration that helps to reinstall a member as it was. None of these files is restored: an old fstab, for
 /// example, would prevent a new installation from booting. The final slash makes `find` enter a linked directory.
-const PATHS: [&str; 23] = [
+const PATHS: [&str; 25] = [
     "/etc/hostname",
     "/etc/hosts",
     "/etc/resolv.conf",
@@ -30,6 +30,8 @@ const PATHS: [&str; 23] = [
     "/etc/apt/sources.list",
     "/etc/apt/sources.list.d/",
     "/etc/iscsi/initiatorname.iscsi",
+    "/etc/nvme/hostnqn",
+    "/etc/nvme/hostid",
     "/etc/multipath.conf",
     "/etc/multipath/",
     "/etc/lvm/lvm.conf",

@@ -159,8 +159,13 @@ impl<'a> Plan<'a> {
         let kind = Kind::from_directory(guest.directory);
         self.warnings.extend(locks::warning(vmid, kind, guest.config));
         let config = locks::without_backup_lock(kind, guest.config);
-        let differs =
-            self.plan_write(format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory), &config)?;
+        let path = format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory);
+        let config = match node.pmxcfs().read_bytes(&format!("/{CLUSTER_FS_PATH}/{path}"))? {
+            Some(current) => identity::with_current_uid(kind, &config, &current),
+            None if self.is_uid_taken(kind, &config)? => identity::without_uid(kind, &config),
+            None => config,
+        };
+        let differs = self.plan_write(path, &config)?;
         if let Some((name, kind)) = existing.as_ref().filter(|_| differs) {
             if let Some(lock) = guests::config(node, name, *kind, vmid)?.lock {
                 bail!(
@@ -180,6 +185,20 @@ impl<'a> Plan<'a> {
             );
         }
         Ok(())
+    }
+
+    /// Returns whether a guest has the unique ID of this configuration, as one that was restored from its backup does.
+    fn is_uid_taken(&self, kind: Kind, config: &[u8]) -> anyhow::Result<bool> {
+        let Some(uid) = identity::uid(kind, config) else { return Ok(false) };
+        for (name, node_guests) in observe::all_guests(self.node)? {
+            for guest in node_guests {
+                let other = guests::config(self.node, &name, Kind::from_vmlist(&guest.kind), guest.vmid)?;
+                if other.uid.as_ref() == Some(&uid) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the node and kind of the guest that currently has this ID, if any. Fails if that guest is not the

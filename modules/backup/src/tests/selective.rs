@@ -57,12 +57,38 @@ fn same_guest_is_restored_despite_other_changes_and_without_its_backup_lock() {
     let nic = "net0: name=eth0,hwaddr=BC:24:11:00:00:01\n";
     for (only, path, archived, current) in [
         ("vm:100", VM, "name: web\nsmbios1: base64=1,uuid=A\n", "name: renamed\nsmbios1: uuid=a\n"),
-        ("ct:101", CT, "hostname: db\nmeta: uid=a\n", "hostname: renamed\nmeta: rtime=2,uid=a\n"),
+        ("ct:101", CT, "hostname: db\nmeta: uid=a\n", "hostname: renamed\nmeta: uid=a\n"),
         ("ct:101", CT, &format!("hostname: db\n{nic}"), &format!("hostname: renamed\n{nic}")),
         ("100", VM, "name: web\nsmbios1: uuid=1\n", ""),
     ] {
         let (fake, result) = restore_over(only, path, &format!("lock: backup\n{archived}"), current);
         assert_eq!(fake.machine().read(path), archived, "{result:?}");
+    }
+}
+
+#[test]
+fn guest_keeps_the_unique_id_that_it_got_after_the_archive_was_made() {
+    let (archived, meta) = ("hostname: db\nswap: 0\n", "meta: rtime=2,uid=a\n");
+    let (fake, result) = restore_over("101", CT, archived, &format!("hostname: db\n{meta}swap: 9\n"));
+    assert_eq!(fake.machine().read(CT), format!("{archived}{meta}"), "{result:?}");
+    let (_, result) = restore_over("101", CT, archived, &format!("hostname: db\n{meta}swap: 0\n"));
+    assert_eq!(result["changed"], false, "{result:?}");
+}
+
+#[test]
+fn deleted_guest_gets_its_unique_id_back_unless_another_guest_has_it() {
+    let archived = "meta: ctime=1,rtime=2,uid=a\n";
+    for (other_uid, expected) in [("b", archived), ("a", "meta: ctime=1\n")] {
+        let fake = member();
+        fake.machine().put_guest(300, "qemu", "pve1", archived);
+        let (text, list) = (archive_text(&fake), "/etc/pve/.vmlist");
+        let path = "/etc/pve/nodes/pve1/qemu-server/300.conf";
+        std::fs::remove_file(fake.path(path)).unwrap();
+        let guests = fake.machine().read(list).replace("\"300\"", "\"301\"");
+        fake.write(list, guests);
+        fake.write(&path.replace("300", "301"), format!("meta: uid={other_uid}\n"));
+        let result = restore(&fake, &text, &json!({"only": ["300"]}));
+        assert_eq!(fake.machine().read(path), expected, "{result:?}");
     }
 }
 
