@@ -19,6 +19,7 @@ use spec::{Args, Output};
 const SEPARATION_EFFECTS: &str = "\
     /etc/pve/: loses the other nodes' directories and SSH keys, their HA resources, the HA rules and the join tokens\n\
     /etc/pve/: gets a new CA, new ticket keys and a new pve-ssl.pem; the node keeps its custom certificate\n\
+    /etc/pve/cluster-id: gets a new ID, if this version of Proxmox VE has the file\n\
     /etc/corosync/: is emptied, and corosync is stopped\n\
     pve-cluster and the HA services are restarted, and pvedaemon and pveproxy are reloaded\n";
 
