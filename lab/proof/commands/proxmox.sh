@@ -1,7 +1,7 @@
 # Commands that the emulator does not implement. Runs on a real Proxmox VE node that is discarded afterwards. No cluster
 # or guests are required.
 typed 'pvenode cert info'; says 'pve-ssl.pem'; says 'fingerprint'
-typed 'pve-firewall compile'; says 'firewall'
+typed 'pve-firewall compile'; says 'iptables cmdlist'
 typed 'ifreload -a'
 typed 'pve8to9 --full'; says SUMMARY
 pveum user modify root@pam --enable 0
