@@ -6,7 +6,7 @@ pub mod inspect;
 pub mod interfaces;
 pub mod plan;
 pub mod steps;
-mod vxlan;
+pub(crate) mod vxlan;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

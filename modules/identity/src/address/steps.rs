@@ -80,6 +80,9 @@ pub fn switch(
     let mut edits = files::edits(node, moves)?;
     edits.push(Edit::new(sdn::GENERATED, |text| vxlan::with_new_peers(text, moves)));
     let mut changed = edit::apply_all(node, &edits, deadline)?;
+    if let Some(change) = own_move {
+        vxlan::move_own_end(node, change.to.ip)?;
+    }
     changed.extend(redirect_tunnels(node, own_name, moves)?);
     if let Some(Move { to, .. }) = restart {
         AddressChange { from: announced, to: to.ip.to_string(), obstacle: None }.apply(node, deadline)?;

@@ -19,6 +19,8 @@ use super::{Move, translate};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const REMOTE: &str = "vxlan_remoteip ";
+/// Since pve-network 1.6.8, a tunnel also has this node's own address.
+const LOCAL: &str = "vxlan-local-tunnelip";
 const DEFAULT_PORT: u16 = 4789;
 /// The MAC address of the entries that list a tunnel's peers.
 const ALL_PEERS: &str = "00:00:00:00:00:00";
@@ -33,7 +35,8 @@ struct Entry {
 
 /// Returns the interfaces that this node has generated, with the new addresses of its peers.
 pub fn with_new_peers(generated: &str, moves: &[Move]) -> String {
-    replace_lines(generated, |line| line.trim_start().starts_with(REMOTE).then(|| translate(moves, line)))
+    let has_peer = |line: &str| [REMOTE, LOCAL].iter().any(|key| line.trim_start().starts_with(key));
+    replace_lines(generated, |line| has_peer(line).then(|| translate(moves, line)))
 }
 
 /// Returns the peers that belong to none of the members, if a zone also has a peer that moves.
@@ -86,6 +89,18 @@ pub fn blocked_peer(node: &Node, moves: &[Move]) -> anyhow::Result<Option<String
         }
     }
     Ok(None)
+}
+
+/// Makes the running tunnels send from this node's new address, if their generated configuration has it.
+pub fn move_own_end(node: &Node, address: IpAddr) -> anyhow::Result<()> {
+    let address = address.to_string();
+    for (name, iface) in Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?.by_name {
+        if iface.option(LOCAL).is_some_and(|local| local == address) {
+            let args = ["link", "set", "dev", &name, "type", "vxlan", "local", &address];
+            node.run_ok(&Cmd::new("ip", args, TIMEOUT))?;
+        }
+    }
+    Ok(())
 }
 
 /// Points the running tunnels to the new addresses, and makes them forget the guests that they have seen behind an old

@@ -22,7 +22,7 @@ const FRR_CONF: &str = "/etc/frr/frr.conf";
 
 /// Returns a problem for everything that would stop working without one of the addresses, which may belong to any member.
 /// `interfaces` is the text of this node's interfaces file by then. SDN's own SNAT rules follow the address, and so do
-/// the peers of VXLAN zones if `peers_follow`.
+/// the peers of VXLAN zones, including a tunnel's own end, if `peers_follow`.
 pub fn address_problems(
     node: &Node,
     interfaces: &str,
@@ -60,9 +60,15 @@ pub fn address_problems(
     }
     let remedy = "remove it, or make it independent of the address, as MASQUERADE is,";
     for (path, content) in sources {
-        let is_followed = |line: &str| {
+        let mut stanza = String::new();
+        let mut is_followed = |line: &str| {
+            if let Some(name) = line.strip_prefix("iface ") {
+                stanza = name.to_owned();
+            }
             path == sdn::GENERATED
-                && (line.starts_with("vxlan_remoteip ") || snat::Rule::parse(line).is_some())
+                && (line.starts_with("vxlan_remoteip ")
+                    || snat::Rule::parse(line).is_some()
+                    || peers_follow && is_own_peer(&applied, &stanza, line))
         };
         let is_relevant =
             |line: &&str| !["#", "dns-", "down ", "post-down "].iter().any(|start| line.starts_with(start));
@@ -74,6 +80,15 @@ pub fn address_problems(
         report(&rule, &format!("the NAT rule {rule:?} of {own_name}"), remedy);
     }
     Ok(problems)
+}
+
+/// Returns whether a line of a generated tunnel gives this node's end as one of the peers of a VXLAN zone. Otherwise, as in
+/// an EVPN zone, Proxmox VE derives the address from something else (pve-network `find_local_ip_interface_peers`).
+fn is_own_peer(applied: &Value, tunnel: &str, line: &str) -> bool {
+    let zone = applied["vnets"]["ids"][tunnel.trim_prefix("vxlan_")]["zone"].as_str().unwrap_or_default();
+    let peers = text::addresses(applied["zones"]["ids"][zone]["peers"].as_str().unwrap_or_default());
+    let local = line.strip_prefix("vxlan-local-tunnelip ").and_then(|address| address.parse::<IpAddr>().ok());
+    local.is_some_and(|address| peers.contains(&address.into()))
 }
 
 /// Returns the loaded NAT rules, except for those of SDN.

@@ -54,6 +54,26 @@ fn preview_of_a_move_includes_snat_and_vxlan() {
 }
 
 #[test]
+fn own_end_of_a_tunnel_moves_only_if_its_zone_lists_it_as_a_peer() {
+    for (name, is_moved) in [("vxlan_v", true), ("vxlan_evpn", false)] {
+        let cluster = with_sdn();
+        let tunnel = format!("auto {name}\niface {name}\n\tvxlan-local-tunnelip 10.88.0.11\n");
+        cluster.first.write(GENERATED, &tunnel);
+        let result = json!(cluster.readdress(json!({"pve1": "10.88.0.21"}))).to_string();
+        assert_eq!(result.contains("interfaces.d/sdn, line 3"), is_moved, "{result}");
+        assert_eq!(result.contains("depends on 10.88.0.11"), !is_moved, "{result}");
+    }
+    let fake = with_sdn().first;
+    fake.write(GENERATED, "auto vxlan_v\niface vxlan_v\n\tvxlan-local-tunnelip 10.88.0.21\n");
+    let command = "ip link set dev vxlan_v type vxlan local 10.88.0.21";
+    fake.answer(command, 0, "");
+    for address in ["10.88.0.31", "10.88.0.21"] {
+        crate::address::vxlan::move_own_end(&fake.node(), address.parse().unwrap()).unwrap();
+    }
+    assert_eq!(fake.calls(), [command]);
+}
+
+#[test]
 fn tunnels_follow_a_peer_without_a_reload() {
     let fake = with_sdn().first;
     let entries = json!([
