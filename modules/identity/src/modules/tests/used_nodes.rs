@@ -67,10 +67,11 @@ fn own_end_of_a_tunnel_moves_only_if_its_zone_lists_it_as_a_peer() {
     fake.write(GENERATED, "auto vxlan_v\niface vxlan_v\n\tvxlan-local-tunnelip 10.88.0.21\n");
     let command = "ip link set dev vxlan_v type vxlan local 10.88.0.21";
     fake.answer(command, 0, "");
+    let earlier = fake.calls().len();
     for address in ["10.88.0.31", "10.88.0.21"] {
         crate::address::vxlan::move_own_end(&fake.node(), address.parse().unwrap()).unwrap();
     }
-    assert_eq!(fake.calls(), [command]);
+    assert_eq!(fake.calls()[earlier..], [command]);
 }
 
 #[test]
