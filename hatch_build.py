@@ -28,7 +28,8 @@ class StagedCollection(BuildHookInterface[Any]):
         cargo = shutil.which("cargo")
         if cargo is None:
             sys.exit(
-                "cargo was not found, but is needed to build sddc.pve from source: install Rust 1.100 or newer"
+                "cargo was not found, but is needed to build sddc.pve from source: "
+                "install Rust 1.100 or newer"
             )
         command = [cargo, "xtask", "stage", "--pip"]
         stage = subprocess.run(command, cwd=self.root, check=False)  # noqa: S603
