@@ -12,6 +12,7 @@ use formats::interfaces::Interfaces;
 use formats::text::{self, replace_lines};
 use host::{Cmd, Node};
 use serde::Deserialize;
+use tools::network::{self, InterfaceState};
 use tools::packet_filter::{Decision, Filter, Packet};
 use tools::sdn::{self, GENERATED};
 
@@ -91,11 +92,14 @@ pub fn blocked_peer(node: &Node, moves: &[Move]) -> anyhow::Result<Option<String
     Ok(None)
 }
 
-/// Makes the running tunnels send from this node's new address, if their generated configuration has it.
+/// Makes the running tunnels send from this node's new address, if their generated configuration has it. A tunnel that
+/// is not running gets the address from that configuration when it starts.
 pub fn move_own_end(node: &Node, address: IpAddr) -> anyhow::Result<()> {
     let address = address.to_string();
     for (name, iface) in Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?.by_name {
-        if iface.option(LOCAL).is_some_and(|local| local == address) {
+        if iface.option(LOCAL).is_some_and(|local| local == address)
+            && network::interface_state(node, &name)? != InterfaceState::Absent
+        {
             let args = ["link", "set", "dev", &name, "type", "vxlan", "local", &address];
             node.run_ok(&Cmd::new("ip", args, TIMEOUT))?;
         }

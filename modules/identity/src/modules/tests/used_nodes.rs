@@ -63,8 +63,14 @@ fn own_end_of_a_tunnel_moves_only_if_its_zone_lists_it_as_a_peer() {
         assert_eq!(result.contains("interfaces.d/sdn, line 3"), is_moved, "{result}");
         assert_eq!(result.contains("depends on 10.88.0.11"), !is_moved, "{result}");
     }
+}
+
+#[test]
+fn own_end_is_moved_in_the_tunnels_that_exist() {
     let fake = with_sdn().first;
-    fake.write(GENERATED, "auto vxlan_v\niface vxlan_v\n\tvxlan-local-tunnelip 10.88.0.21\n");
+    let tunnel = |name| format!("auto {name}\niface {name}\n\tvxlan-local-tunnelip 10.88.0.21\n");
+    fake.write(GENERATED, ["vxlan_absent", "vxlan_v"].map(tunnel).join("\n"));
+    fake.write("/sys/class/net/vxlan_v/flags", "0x1002\n");
     let command = "ip link set dev vxlan_v type vxlan local 10.88.0.21";
     fake.answer(command, 0, "");
     let earlier = fake.calls().len();
