@@ -1,6 +1,7 @@
 //! Restores individual items from an archive into a running cluster: a guest configuration, a storage or a file. They
 //! are written through /etc/pve like any other change, and a copy of each replaced file is kept.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -46,7 +47,7 @@ pub fn plan(
         "the archive belongs to a different cluster with the same name (it has a different certificate authority and \
          corosync key): decrypt it with age and copy what you need"
     );
-    let mut plan = Plan { node, archive, writes: Vec::new(), warnings: Vec::new() };
+    let mut plan = Plan::new(node, archive)?;
     for item in items {
         // HA resource IDs such as `vm:100` are accepted too.
         let id = item.strip_prefix("vm:").or(item.strip_prefix("ct:")).unwrap_or(item);
@@ -85,14 +86,53 @@ pub fn apply(
     Ok(writes.iter().any(|write| write.before.is_some()).then_some(backup_dir))
 }
 
+/// The writes so far, and what every item needs to know about the cluster and the archive.
 struct Plan<'a> {
     node: &'a Node,
     archive: &'a Archive,
+    archived_guests: BTreeMap<u32, archive::Guest<'a>>,
+    /// The node and kind of each guest that exists now.
+    current_guests: BTreeMap<u32, (String, Kind)>,
+    /// The existing and archived files that are named after a guest or a storage, apart from guests' configurations.
+    named_files: BTreeMap<(Subject, String), BTreeSet<String>>,
+    /// The unique IDs of the guests that exist now. They are read when they are first needed.
+    current_uids: Option<BTreeSet<String>>,
     writes: Vec<FileChange>,
     warnings: Vec<String>,
 }
 
 impl<'a> Plan<'a> {
+    fn new(node: &'a Node, archive: &'a Archive) -> anyhow::Result<Self> {
+        let mut current_guests = BTreeMap::new();
+        for (name, node_guests) in observe::all_guests(node)? {
+            for guest in node_guests {
+                current_guests.insert(guest.vmid, (name.clone(), Kind::from_vmlist(&guest.kind)));
+            }
+        }
+        let archived_files = archive.entries.iter().filter(|(_, content)| content.is_some());
+        let archived_files = archived_files.map(|(path, _)| format!("/{path}"));
+        let mut named_files: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for path in observe::etc_pve::files(node)?.into_iter().chain(archived_files) {
+            for subject in [Subject::Guest, Subject::Storage] {
+                if let Some(id) = etc_pve::owner(&path, subject)
+                    && etc_pve::kind(&path) != Some(GuestConfig)
+                {
+                    named_files.entry((subject, id.to_owned())).or_default().insert(path.clone());
+                }
+            }
+        }
+        Ok(Self {
+            node,
+            archive,
+            archived_guests: archive.guests(),
+            current_guests,
+            named_files,
+            current_uids: None,
+            writes: Vec::new(),
+            warnings: Vec::new(),
+        })
+    }
+
     fn archived_file(&self, path: &str) -> Option<&'a [u8]> {
         self.archive.file(&format!("{CLUSTER_FS_PATH}/{path}"))
     }
@@ -114,17 +154,11 @@ impl<'a> Plan<'a> {
     /// Plans the restore of the files that are named after a guest or a storage, apart from a guest's configuration. If the
     /// archive lacks one that exists now, a warning says that it remains in `state`.
     fn plan_files_of(&mut self, subject: Subject, id: &str, state: &str) -> anyhow::Result<()> {
-        let belongs = |path: &str| {
-            etc_pve::owner(path, subject) == Some(id) && etc_pve::kind(path) != Some(GuestConfig)
-        };
-        for path in observe::etc_pve::files(self.node)?.iter().filter(|path| belongs(path)) {
-            if self.archive.file(&path[1..]).is_none() {
+        for path in self.named_files.get(&(subject, id.to_owned())).cloned().unwrap_or_default() {
+            if let Some(content) = self.archive.file(&path[1..]) {
+                self.plan_write(path[CLUSTER_FS_PATH.len() + 2..].to_owned(), content)?;
+            } else {
                 self.warnings.push(format!("{path} is not in the archive and remains {state}"));
-            }
-        }
-        for (path, content) in self.archive.entries.iter().filter(|(path, _)| belongs(&format!("/{path}"))) {
-            if let Some(content) = content {
-                self.plan_write(path[CLUSTER_FS_PATH.len() + 1..].to_owned(), content)?;
             }
         }
         Ok(())
@@ -135,9 +169,9 @@ impl<'a> Plan<'a> {
     fn plan_guest(&mut self, vmid: u32) -> anyhow::Result<()> {
         let node = self.node;
         let guest = self
-            .archive
-            .guests()
-            .remove(&vmid)
+            .archived_guests
+            .get(&vmid)
+            .cloned()
             .with_context(|| format!("the archive does not contain guest {vmid}"))?;
         let existing = self.find_matching_guest(vmid)?;
         let (own_name, conf) = (names::own_name(node)?, observe::shared_conf(node)?.unwrap_or_default());
@@ -160,10 +194,13 @@ impl<'a> Plan<'a> {
         self.warnings.extend(locks::warning(vmid, kind, guest.config));
         let config = locks::without_backup_lock(kind, guest.config);
         let path = format!("nodes/{target_node}/{}/{vmid}.conf", guest.directory);
-        let config = match node.pmxcfs().read_bytes(&format!("/{CLUSTER_FS_PATH}/{path}"))? {
-            Some(current) => identity::with_current_uid(kind, &config, &current),
-            None if self.is_uid_taken(kind, &config)? => identity::without_uid(kind, &config),
-            None => config,
+        let current = node.pmxcfs().read_bytes(&format!("/{CLUSTER_FS_PATH}/{path}"))?.unwrap_or_default();
+        let config = if identity::uid(kind, &current).is_some() {
+            identity::with_current_uid(kind, &config, &current)
+        } else if self.is_uid_taken(kind, &config)? {
+            identity::without_uid(kind, &config)
+        } else {
+            config
         };
         let differs = self.plan_write(path, &config)?;
         if let Some((name, kind)) = existing.as_ref().filter(|_| differs) {
@@ -188,27 +225,23 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns whether a guest has the unique ID of this configuration, as one that was restored from its backup does.
-    fn is_uid_taken(&self, kind: Kind, config: &[u8]) -> anyhow::Result<bool> {
+    fn is_uid_taken(&mut self, kind: Kind, config: &[u8]) -> anyhow::Result<bool> {
         let Some(uid) = identity::uid(kind, config) else { return Ok(false) };
-        for (name, node_guests) in observe::all_guests(self.node)? {
-            for guest in node_guests {
-                let other = guests::config(self.node, &name, Kind::from_vmlist(&guest.kind), guest.vmid)?;
-                if other.uid.as_ref() == Some(&uid) {
-                    return Ok(true);
-                }
+        if self.current_uids.is_none() {
+            let mut uids = BTreeSet::new();
+            for (vmid, (name, kind)) in &self.current_guests {
+                uids.extend(guests::config(self.node, name, *kind, *vmid)?.uid);
             }
+            self.current_uids = Some(uids);
         }
-        Ok(false)
+        Ok(self.current_uids.as_ref().is_some_and(|uids| uids.contains(&uid)))
     }
 
     /// Returns the node and kind of the guest that currently has this ID, if any. Fails if that guest is not the
     /// archived one.
     fn find_matching_guest(&self, vmid: u32) -> anyhow::Result<Option<(String, Kind)>> {
-        let find = |(name, node_guests): (String, Vec<formats::facts::Guest>)| {
-            Some((name, Kind::from_vmlist(&node_guests.iter().find(|guest| guest.vmid == vmid)?.kind)))
-        };
-        let existing = observe::all_guests(self.node)?.into_iter().find_map(find);
-        let Some(((name, kind), archived)) = existing.clone().zip(self.archive.guests().remove(&vmid)) else {
+        let existing = self.current_guests.get(&vmid).cloned();
+        let Some(((name, kind), archived)) = existing.clone().zip(self.archived_guests.get(&vmid)) else {
             return Ok(existing);
         };
         ensure!(

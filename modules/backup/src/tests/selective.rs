@@ -93,6 +93,18 @@ fn deleted_guest_gets_its_unique_id_back_unless_another_guest_has_it() {
 }
 
 #[test]
+fn emptied_configuration_does_not_get_a_unique_id_that_another_guest_has() {
+    let fake = member();
+    fake.machine().put_guest(300, "qemu", "pve1", "meta: ctime=1,uid=a\n");
+    let (text, path) = (archive_text(&fake), "/etc/pve/nodes/pve1/qemu-server/300.conf");
+    fake.write(path, "");
+    fake.machine().put_guest(301, "qemu", "pve1", "meta: uid=a\n");
+    fake.machine().guests.running.clear();
+    let result = restore(&fake, &text, &json!({"only": ["300"]}));
+    assert_eq!(fake.machine().read(path), "meta: ctime=1\n", "{result:?}");
+}
+
+#[test]
 fn cluster_is_identified_by_its_ca_key_or_its_corosync_key() {
     let certificate = |key: &rcgen::KeyPair, name: &str| {
         let der = rcgen::CertificateParams::new([name.to_owned()])

@@ -47,7 +47,7 @@ pub enum Kind {
 }
 
 /// What a value or a part of a path stands for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// The name of a node.
     Node,
