@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use formats::interfaces::{Interfaces, family};
+use formats::text;
 use host::{Cmd, Node};
 use serde_json::Value;
 
@@ -128,32 +129,104 @@ fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
         "{INTERFACES} lacks the line that sources /etc/network/interfaces.d/*"
     );
     let generated = Interfaces::parse(&node.read(GENERATED)?.unwrap_or_default())?;
+    let own_name = names::own_name(node)?;
     for assigned in network::addresses(node, RELOAD_TIMEOUT)?
         .iter()
         .filter(|assigned| !assigned.address.starts_with("fe80:"))
     {
-        // A joining node may still be using an SDN network of its own.
-        ensure!(
-            !generated.by_name.contains_key(&assigned.interface)
-                || !config["vnets"]["ids"][&assigned.interface].is_null(),
-            "a reload may remove {}, which has the address {} and is not a VNet of the cluster",
-            assigned.interface,
-            assigned.address
-        );
-        let (Ok(address), Some(interface)) =
-            (assigned.address.parse::<IpAddr>(), file.by_name.get(&assigned.interface))
-        else {
+        let name = assigned.interface.as_str();
+        let Ok(address) = assigned.address.parse::<IpAddr>() else { continue };
+        if defines_address(config, &own_name, name, address) {
             continue;
-        };
+        }
+        // A joining node may still be using an SDN network of its own. A zone may also just add ports or options to one
+        // of the node's bridges.
+        let is_from_sdn = generated.owners(address).contains(&name)
+            || generated.by_name.contains_key(name) && !file.by_name.contains_key(name);
+        ensure!(
+            !is_from_sdn,
+            "a reload may remove the address {address} from {name}, because it is not in the cluster's SDN configuration"
+        );
+        let Some(interface) = file.by_name.get(name) else { continue };
         // The address may come from DHCP, or from SLAAC, which uses a 64-bit prefix.
         let is_automatic = interface.methods[family(address)].is_some()
             || address.is_ipv6() && assigned.prefix == 64 && interface.addresses[family(address)].is_empty();
         if !is_automatic && file.owner(address).is_none() {
             bail!(
-                "a reload would remove the address {address} from {}, because it is not in {INTERFACES}",
-                assigned.interface
+                "a reload would remove the address {address} from {name}, because it is not in {INTERFACES}"
             );
         }
     }
     Ok(())
+}
+
+/// Whether the applied configuration accounts for an address of this node: on a VNet, on the veth pair of an exit node
+/// with local routing (pve-network `Zones/EvpnPlugin.pm`), or in the node's entry of a fabric, whose ID is `FABRIC_NODE`.
+fn defines_address(config: &Value, own_name: &str, interface: &str, address: IpAddr) -> bool {
+    let has = |kind: &str, id: &str| !config[kind]["ids"][id].is_null();
+    let routed_zone = interface.strip_prefix("xvrf_").or(interface.strip_prefix("xvrfp_"));
+    let mut fabric_entries = config["fabrics"]["ids"].as_object().into_iter().flatten();
+    has("vnets", interface)
+        || routed_zone.is_some_and(|zone| has("zones", zone))
+        || fabric_entries.any(|(id, entry)| {
+            id.split_once('_').is_some_and(|(_, name)| name == own_name)
+                && text::addresses(&entry.to_string()).iter().any(|network| network.addr() == address)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use fake::Fake;
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns the obstacle on pve1, which has `address` on `interface` and has generated the given definition.
+    fn obstacle(applied: Value, generated: &str, interface: &str, address: &str) -> Option<String> {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        fake.write(
+            INTERFACES,
+            "iface ens20 inet manual\n\niface vmbr0 inet static\n\taddress 10.88.0.11/24\n\n\
+             source /etc/network/interfaces.d/*\n",
+        );
+        fake.write(GENERATED, format!("iface {interface} inet static\n\t{generated}\n"));
+        let addresses = json!([{"ifname": interface, "addr_info": [{"local": address, "prefixlen": 64}]}]);
+        fake.answer("ip -json address", 0, &addresses.to_string());
+        ensure_safe(&fake.node(), &applied).err().map(|error| error.to_string())
+    }
+
+    #[test]
+    fn fabric_address_survives_a_reload_only_if_the_cluster_gives_it_to_this_node() {
+        let fabric = |id: &str| {
+            let entry =
+                json!({"ip": "172.20.3.1", "ip6": "fd00::1", "interfaces": ["name=ens20,ip=172.20.4.0/31"]});
+            json!({"fabrics": {"ids": {id: entry}}})
+        };
+        for (interface, address) in [
+            ("dummy_core", "172.20.3.1"),
+            ("ens20", "172.20.3.1"),
+            ("ens20", "172.20.4.0"),
+            ("ens20", "fd00::1"),
+        ] {
+            let generated = format!("address {address}/31");
+            assert_eq!(obstacle(fabric("core_pve1"), &generated, interface, address), None);
+            let refusal = obstacle(fabric("core_other-pve1"), &generated, interface, address).unwrap();
+            assert!(refusal.contains(&format!("the address {address} from {interface}")), "{refusal}");
+        }
+    }
+
+    #[test]
+    fn local_routing_of_an_exit_node_survives_a_reload_only_in_a_zone_of_the_cluster() {
+        let applied = json!({"zones": {"ids": {"wan": {"exitnodes-local-routing": 1}}}});
+        for (interface, is_safe) in [("xvrf_wan", true), ("xvrfp_wan", true), ("xvrf_own", false)] {
+            let found = obstacle(applied.clone(), "address 10.255.255.1/30", interface, "10.255.255.1");
+            assert_eq!(found.is_none(), is_safe, "{interface}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn bridge_to_which_a_zone_adds_ports_survives_a_reload() {
+        assert_eq!(obstacle(json!({}), "ovs_ports ln_lan", "vmbr0", "10.88.0.11"), None);
+        assert!(obstacle(json!({}), "bridge_ports none", "lan", "10.50.0.1").is_some());
+    }
 }

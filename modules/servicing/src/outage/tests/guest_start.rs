@@ -211,7 +211,7 @@ fn sdn_configuration_is_loaded_before_guests_start_unless_a_reload_has_side_effe
         ("interfaces", FILE, None),
         ("interfaces.new", FILE, Some("pending changes")),
         ("interfaces", "iface lo inet loopback\n", Some("lacks the line")),
-        ("interfaces.d/sdn", "iface vmbr0\n", Some("may remove vmbr0")),
+        ("interfaces.d/sdn", "iface vmbr0\n\taddress 10.88.0.11/24\n", Some("may remove the address")),
         ("interfaces", &changed_address, Some("would remove the address 10.88.0.11")),
     ] {
         let fake = member();
