@@ -36,10 +36,13 @@ const SDN: [(&str, &str, &[&str]); 7] = [
 const APPLIED: &str = " (applied)";
 /// Purely descriptive properties, which are not compared.
 const DESCRIPTIONS: [&str; 4] = ["alias", "comment", "description", "digest"];
+/// Properties that Proxmox VE assigns by itself and that no guest refers to, which are not compared either.
+const ASSIGNED: [&str; 1] = ["ct-zone"];
 /// The default values of properties. A property that is set to its default is treated as unset.
-const DEFAULTS: [(&str, &str); 13] = [
+const DEFAULTS: [(&str, &str); 14] = [
     ("advertise-subnets", "0"),
     ("bridge-disable-mac-learning", "0"),
+    ("dedicated-vrf", "0"),
     ("disable-arp-nd-suppression", "0"),
     ("exitnodes-local-routing", "0"),
     ("hidden", "0"),
@@ -286,7 +289,9 @@ fn canonical(mut settings: Properties, scope: Scope<'_>) -> Properties {
 }
 
 fn is_compared(key: &str, value: &str) -> bool {
-    !DESCRIPTIONS.contains(&key) && !DEFAULTS.contains(&(key, properties::boolean(value)))
+    !DESCRIPTIONS.contains(&key)
+        && !ASSIGNED.contains(&key)
+        && !DEFAULTS.contains(&(key, properties::boolean(value)))
 }
 
 /// Returns whether a property may hold a secret. IPAM and DNS plugins store their API credentials among their

@@ -177,6 +177,24 @@ fn conflicts_and_missing_objects_are_reported() {
 }
 
 #[test]
+fn simple_zones_match_despite_a_default_or_an_automatically_assigned_property() {
+    let vnet = ("sdn/vnets.cfg", "vnet: lan\n\tzone z\n");
+    for (in_cluster, on_node, is_conflict) in [
+        ("simple: z\n\tdedicated-vrf 0\n", "simple: z\n", false),
+        (
+            "simple: z\n\tdedicated-vrf 1\n\tct-zone 16385\n",
+            "simple: z\n\tdedicated-vrf 1\n\tct-zone 16384\n",
+            false,
+        ),
+        ("simple: z\n\tdedicated-vrf 1\n", "simple: z\n", true),
+    ] {
+        let [cluster, files] = [in_cluster, on_node].map(|zone| [vnet, ("sdn/zones.cfg", zone)]);
+        let (_, conflicts) = import_into(&cluster, "net0: bridge=lan\n", &files);
+        assert_eq!(conflicts.contains("the SDN zone z"), is_conflict, "{conflicts}");
+    }
+}
+
+#[test]
 fn plan_compares_secrets_without_containing_them() {
     let files = |password: &'static str| {
         let storage_cfg =
