@@ -144,7 +144,11 @@ impl Visitor<'_> {
         let mut visit_item = |item: &str| {
             let (start, end) = match (place, subject) {
                 (Place::Column(_, prefix), _) if !item.starts_with(prefix) => return Some(item.to_owned()),
-                (Place::Column(_, prefix), _) => (prefix.len(), item.len()),
+                // As in `/nodes/pve1/certificates`.
+                (Place::Column(_, prefix), _) => {
+                    let start = prefix.len();
+                    (start, item[start..].find('/').map_or(item.len(), |slash| start + slash))
+                }
                 // As in `pve1:2` with a priority, or `san:0.0.1` with a volume.
                 (_, Subject::Node | Subject::Storage) => (0, item.find(':').unwrap_or(item.len())),
                 // As in `vm:100`.

@@ -77,6 +77,7 @@ fn name_is_replaced_only_where_it_means_the_node() {
         ("ha/fence.cfg", "device pve fence_pve ip=pve\nconnect pve node=@ plug=pve\n"),
         ("mapping/pci.cfg", "pve\n\tmap id=1:2,node=pve2\n\tmap node=@,path=pve\n"),
         ("user.cfg", "pool:pve:::pve:\nacl:1:/storage/pve;/nodes/@,/nodes/pve2:group:Auditor:\n"),
+        ("user.cfg", "acl:1:/nodes/@/certificates:group:Certificates:\n"),
         ("priv/acme/plugins.cfg", "dns: pve\n\tnodes @\n"),
         ("sdn/zones.cfg", "evpn: pve\n\texitnodes @,pve2\n\texitnodes-primary @\n\tipam pve\n"),
         ("sdn/.running-config", r#"{"zones":{"ids":{"pve":{"ipam":"pve","nodes":{"@":1}}}}}"#),
