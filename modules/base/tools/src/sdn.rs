@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use formats::interfaces::{Interfaces, family};
+use formats::interfaces::{Interfaces, PORTS, family};
 use formats::text;
 use host::{Cmd, Node};
 use serde_json::Value;
@@ -139,10 +139,13 @@ fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
         if defines_address(config, &own_name, name, address) {
             continue;
         }
-        // A joining node may still be using an SDN network of its own. A zone may also just add ports or options to one
-        // of the node's bridges.
-        let is_from_sdn = generated.owners(address).contains(&name)
-            || generated.by_name.contains_key(name) && !file.by_name.contains_key(name);
+        // A joining node may still be using an SDN network of its own. Its VNets are bridges, whose address may be in
+        // either file. Other definitions in both files only add options to one of the node's own interfaces.
+        let is_from_sdn = generated.by_name.get(name).is_some_and(|definition| {
+            definition.has_address(address)
+                || definition.settings.contains_key(PORTS)
+                || !file.by_name.contains_key(name)
+        });
         ensure!(
             !is_from_sdn,
             "a reload may remove the address {address} from {name}, because it is not in the cluster's SDN configuration"
@@ -187,7 +190,7 @@ mod tests {
         fake.write(
             INTERFACES,
             "iface ens20 inet manual\n\niface vmbr0 inet static\n\taddress 10.88.0.11/24\n\n\
-             source /etc/network/interfaces.d/*\n",
+             iface stor inet static\n\taddress 10.60.0.11/24\n\nsource /etc/network/interfaces.d/*\n",
         );
         fake.write(GENERATED, format!("iface {interface} inet static\n\t{generated}\n"));
         let addresses = json!([{"ifname": interface, "addr_info": [{"local": address, "prefixlen": 64}]}]);
@@ -221,6 +224,14 @@ mod tests {
         for (interface, is_safe) in [("xvrf_wan", true), ("xvrfp_wan", true), ("xvrf_own", false)] {
             let found = obstacle(applied.clone(), "address 10.255.255.1/30", interface, "10.255.255.1");
             assert_eq!(found.is_none(), is_safe, "{interface}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn own_address_on_a_vnet_survives_a_reload_only_if_the_cluster_has_that_vnet() {
+        for ports in ["bridge_ports vmbr0.60", "bridge_ports none"] {
+            assert_eq!(obstacle(json!({"vnets": {"ids": {"stor": {}}}}), ports, "stor", "10.60.0.11"), None);
+            assert!(obstacle(json!({}), ports, "stor", "10.60.0.11").is_some(), "{ports}");
         }
     }
 
