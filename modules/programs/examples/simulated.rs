@@ -18,8 +18,9 @@ use formats::check::Check;
 use formats::corosync_conf::{ConfNode, CorosyncConf};
 use formats::facts::{HostKey, NodeFacts};
 use formats::finding::Finding;
+use ha::modules::pve_protection_info;
 use health::forecast::{self, Forecast};
-use health::modules::pve_cluster_validate;
+use health::modules::{pve_cluster_info, pve_cluster_validate};
 use health::validate::View;
 use membership::modules::pve_cluster_member;
 use membership::modules::pve_cluster_member::spec::{Admission, NodeArgs};
@@ -38,6 +39,22 @@ static MODULES: &[&dyn AnyModule<()>] = &[
     &Module { spec: pve_cluster_create::MODULE.spec, run: task::<pve_cluster_create::spec::Args> },
     &Module { spec: pve_cluster_join::MODULE.spec, run: task::<pve_cluster_join::spec::Args> },
     &Module { spec: pve_cluster_validate::MODULE.spec, run: task::<pve_cluster_validate::spec::Args> },
+    &Module {
+        spec: pve_cluster_info::MODULE.spec,
+        run: |(), call| {
+            run_and_log(call, |host| {
+                pve_cluster_info::run(&host.fake()?.node(), call.args()?, call.check_mode)
+            })
+        },
+    },
+    &Module {
+        spec: pve_protection_info::MODULE.spec,
+        run: |(), call| {
+            run_and_log(call, |host| {
+                pve_protection_info::run(&host.fake()?.node(), call.args()?, call.check_mode)
+            })
+        },
+    },
 ];
 const PROBE_COUNT: u32 = 20;
 
