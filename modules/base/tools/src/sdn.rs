@@ -136,7 +136,8 @@ fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
     {
         let name = assigned.interface.as_str();
         let Ok(address) = assigned.address.parse::<IpAddr>() else { continue };
-        if defines_address(config, &own_name, name, address) {
+        let is_in_cluster = defines_address(config, &own_name, name, address);
+        if is_in_cluster && generated.owners(address).contains(&name) {
             continue;
         }
         // A joining node may still be using an SDN network of its own. Its VNets are bridges, whose address may be in
@@ -147,7 +148,7 @@ fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
                 || !file.by_name.contains_key(name)
         });
         ensure!(
-            !is_from_sdn,
+            is_in_cluster || !is_from_sdn,
             "a reload may remove the address {address} from {name}, because it is not in the cluster's SDN configuration"
         );
         let Some(interface) = file.by_name.get(name) else { continue };
@@ -233,6 +234,13 @@ mod tests {
             assert_eq!(obstacle(json!({"vnets": {"ids": {"stor": {}}}}), ports, "stor", "10.60.0.11"), None);
             assert!(obstacle(json!({}), ports, "stor", "10.60.0.11").is_some(), "{ports}");
         }
+    }
+
+    #[test]
+    fn address_that_neither_file_has_prevents_a_reload_even_on_a_vnet_of_the_cluster() {
+        let applied = json!({"vnets": {"ids": {"stor": {}}}});
+        let refusal = obstacle(applied, "bridge_ports none", "stor", "10.61.0.5").unwrap();
+        assert!(refusal.contains("would remove the address 10.61.0.5"), "{refusal}");
     }
 
     #[test]
