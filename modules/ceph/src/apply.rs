@@ -101,8 +101,7 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
                 Some(_) => services::systemctl(run.node, &["enable", "--now", &unit], START_TIMEOUT)
                     .err()
                     .map_or_else(String::new, |error| error.to_string()),
-                None if needs_prefix => last_lines(&pveceph(run, &[kind, "create", "--name", &new_id])?),
-                None => create_daemon(run, kind)?,
+                None => create_daemon(run, kind, needs_prefix.then_some(&new_id))?,
             };
             let hint = if output.is_empty() { format!("see journalctl -u {unit}") } else { output };
             let description = format!("the {} on {own_name} to start ({hint})", service.display_name());
@@ -181,19 +180,32 @@ fn apply_step(run: &mut Run<'_>, request: &Request, step: &Step) -> anyhow::Resu
     }
 }
 
-/// Creates a daemon with `pveceph` and returns the last lines of its output.
+/// Creates a daemon with `pveceph` and returns the last lines of its output. Fails if there is no daemon to wait for.
 ///
 /// After a purge, Proxmox VE keeps listing a monitor of the old Ceph cluster until pvestatd on that monitor's node has
 /// read the new ceph.conf (PVE/Service/pvestatd.pm, `update_ceph_metadata`). Until then, `pveceph` refuses to create
 /// the first monitor, so the command is retried.
-fn create_daemon(run: &Run<'_>, kind: &str) -> anyhow::Result<String> {
+fn create_daemon(run: &Run<'_>, kind: &str, name: Option<&str>) -> anyhow::Result<String> {
+    let mut args = vec![kind, "create"];
+    args.extend(name.into_iter().flat_map(|name| ["--name", name]));
     let description =
         "Proxmox VE to discard the monitors of the previous Ceph cluster (all nodes must be online)";
-    run.deadline.within(run.node, START_TIMEOUT).wait(run.node, description, POLL_INTERVAL, || {
-        let message = last_lines(&pveceph(run, &[kind, "create"])?);
+    let deadline = run.deadline.within(run.node, START_TIMEOUT);
+    let output = deadline.wait(run.node, description, POLL_INTERVAL, || {
+        let output = pveceph(run, &args)?;
+        let message = last_lines(&output);
         let is_stale = message.contains("despite configured monitors") && !ceph::is_used(run.node)?;
-        Ok(if is_stale { Progress::Pending(message) } else { Progress::Done(message) })
-    })
+        Ok(if is_stale { Progress::Pending(message) } else { Progress::Done(output) })
+    })?;
+    // The command can also fail after it has created the daemon, for example when it adds the first manager.
+    let prefix = format!("{kind}.");
+    ensure!(
+        output.is_success()
+            || ceph::local_daemons(run.node)?.iter().any(|daemon| daemon.starts_with(&prefix)),
+        "pveceph {kind} create failed: {}",
+        last_lines(&output)
+    );
+    Ok(last_lines(&output))
 }
 
 fn install(run: &mut Run<'_>, request: &Request) -> anyhow::Result<String> {

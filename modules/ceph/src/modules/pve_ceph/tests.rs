@@ -419,6 +419,16 @@ fn first_monitor_waits_until_monitors_of_a_purged_ceph_are_discarded() {
 }
 
 #[test]
+fn daemon_that_pveceph_has_not_created_is_not_awaited() {
+    let (fake, _) = node();
+    fake.answer("pveceph mon create", 255, "monitor address '10.88.0.11' already in use");
+    let result = call(&fake, full_setup());
+    let msg = result["msg"].as_str().unwrap();
+    assert!(msg.contains("pveceph mon create failed: monitor address '10.88.0.11' already in use"), "{msg}");
+    assert_eq!(fake.calls().iter().rfind(|line| line.contains("ceph ")).unwrap(), "pveceph mon create");
+}
+
+#[test]
 fn inactive_new_storage_causes_a_warning() {
     for (state, warns) in [("active", false), ("inactive", true)] {
         let (fake, _) = node();
