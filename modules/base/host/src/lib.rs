@@ -242,7 +242,11 @@ pub enum RunError {
         program: String,
     },
     /// The program was killed because it timed out.
-    #[error("{line:?} did not finish within {} s and was killed; last output: {tail}", timeout.as_secs())]
+    #[error(
+        "{line:?} did not finish within {} s and was killed{}{tail}",
+        timeout.as_secs(),
+        if tail.is_empty() { "" } else { "; last output: " }
+    )]
     TimedOut {
         /// The command line.
         line: String,

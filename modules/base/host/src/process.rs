@@ -327,7 +327,7 @@ mod tests {
     fn a_program_that_closes_its_streams_is_still_killed_on_timeout() {
         let started = Instant::now();
         let error = run("sh", &["-c", "exec >&- 2>&-; sleep 600"], 300).unwrap_err();
-        assert!(matches!(error, RunError::TimedOut { .. }), "{error}");
+        assert!(error.to_string().ends_with("and was killed"), "{error}");
         assert!(started.elapsed() < Duration::from_secs(120));
     }
 
