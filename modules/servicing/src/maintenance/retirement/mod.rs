@@ -8,7 +8,7 @@ mod placement;
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use formats::ha_config::RuleIndex;
 use host::{Deadline, Node, Progress};
 use operation::{Operation, Run};
@@ -226,11 +226,17 @@ fn wait_for_maintenance(run: &Run<'_>, request: &Request, timeout: Duration) -> 
 }
 
 /// In maintenance mode, HA repeats a failed migration forever, and a container is down in the meantime. Returns the error.
-fn end_maintenance(node: &Node, request: &Request, error: anyhow::Error) -> anyhow::Result<()> {
+fn end_maintenance(node: &Node, request: &Request, mut error: anyhow::Error) -> anyhow::Result<()> {
     for name in &request.leaving {
-        if Record::load(node, name)?.is_none() {
-            ha_manager::set_maintenance(node, name, false, TOOL_TIMEOUT)
-                .with_context(|| format!("{error:#}"))?;
+        let ended = Record::load(node, name).and_then(|record| match record {
+            Some(_) => Ok(()),
+            None => ha_manager::set_maintenance(node, name, false, TOOL_TIMEOUT),
+        });
+        if let Err(cause) = ended {
+            error = anyhow!(
+                "{error:#}. {name} may still be in maintenance mode: run the playbook again, or end it with \
+                 \"ha-manager crm-command node-maintenance disable {name}\" ({cause:#})"
+            );
         }
     }
     Err(error)

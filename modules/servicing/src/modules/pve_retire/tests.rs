@@ -121,6 +121,20 @@ fn guests_and_templates_move_whether_they_run_or_not() {
 }
 
 #[test]
+fn a_maintenance_that_cannot_be_ended_after_a_failure_is_reported_with_its_remedy() {
+    let fake = mixed_guests();
+    manage(&fake, "vm:100");
+    let moves = json!({"moves": call(&fake, "plan", json!({"guests": [100, 101, 102, 103]}))["moves"]});
+    fake.answer("ha-manager crm-command node-maintenance enable pve3", 255, "the cause");
+    fake.answer("ha-manager crm-command node-maintenance disable pve3", 255, "the second failure");
+    let result = call(&fake, "migrate", moves);
+    let msg = result["msg"].as_str().unwrap();
+    let remedy = "pve3 may still be in maintenance mode: run the playbook again, or end it with \
+                  \"ha-manager crm-command node-maintenance disable pve3\"";
+    assert!(["the cause", "the second failure", remedy].iter().all(|text| msg.contains(text)), "{msg}");
+}
+
+#[test]
 fn a_run_that_is_killed_at_any_command_is_finished_by_the_next() {
     let moves =
         json!({"moves": call(&mixed_guests(), "plan", json!({"guests": [100, 101, 102, 103]}))["moves"]});
