@@ -4,7 +4,7 @@ typed 'ha-manager status'; says 'ct:101 \(pve1, started\)'
 typed 'ha-manager migrate {} {}' {}=ct:101 {}=pve2; await 'ha-manager status | grep -qF "ct:101 (pve2, started)"'
 ha-manager migrate ct:101 pve1; await 'ha-manager status | grep -qF "ct:101 (pve1, started)"'
 typed 'ha-manager crm-command node-maintenance enable {}' {}=pve3; await 'ha-manager status | grep -q "lrm pve3 (maintenance"'
-ha-manager crm-command node-maintenance disable pve3; await '! ha-manager status | grep -q "lrm pve3 (maintenance"'
+typed 'ha-manager crm-command node-maintenance disable {}' {}=pve3; await '! ha-manager status | grep -q "lrm pve3 (maintenance"'
 typed 'systemctl status pve-ha-crm'; says 'active \(running\)'
 typed 'journalctl -u pve-ha-crm'; says pve-ha-crm.service
 typed 'journalctl -u pve-ha-lrm'; says pve-ha-lrm.service
