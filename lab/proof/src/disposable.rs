@@ -15,7 +15,7 @@ use xtask::tool;
 use crate::real_servers::REINSTALL;
 use crate::wait;
 use hosts::{Host, Hosts, NODE_COUNT};
-use result::Outcome;
+use result::{Outcome, Results};
 
 const SURVIVAL: &str = "survival-proxmox";
 const USED: &str = "used-proxmox";
@@ -35,31 +35,31 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
     ensure_ready(&found)?;
     confirm(&found, io::stdin().lock())?;
 
-    let mut outcomes = Vec::new();
-    if found.len() > NODE_COUNT {
-        outcomes.push(run_scenario(project, SURVIVAL, "SDDC_PVE_GENUINE_PAIR", &hosts.ssh_args(..)));
+    let mut results = Results::new(project, &dir, &found, &[SURVIVAL, USED, ADVISED]);
+    results.add(if found.len() > NODE_COUNT {
+        run_scenario(project, SURVIVAL, "SDDC_PVE_GENUINE_PAIR", &hosts.ssh_args(..))
     } else {
-        outcomes.push(Outcome::not_run(SURVIVAL, "it needs a fourth host"));
-    }
+        Outcome::not_run(SURVIVAL, "it needs a fourth host")
+    })?;
     match restore(&hosts, &found) {
         Ok(()) => {
             let nodes = hosts.ssh_args(..NODE_COUNT);
-            outcomes.push(run_scenario(project, USED, "SDDC_PVE_GENUINE_CLUSTER", &nodes));
+            results.add(run_scenario(project, USED, "SDDC_PVE_GENUINE_CLUSTER", &nodes))?;
             // This scenario breaks its node, so it comes last. The third node keeps its address and has no guests.
             let third = hosts.ssh_args(NODE_COUNT - 1..NODE_COUNT);
-            outcomes.push(run_scenario(project, ADVISED, "SDDC_PVE_GENUINE", &third));
+            results.add(run_scenario(project, ADVISED, "SDDC_PVE_GENUINE", &third))?;
         }
         Err(error) => {
             let reason = format!("the nodes could not be restored: {error:#}");
-            outcomes.extend([USED, ADVISED].map(|name| Outcome::failed(name, &reason)));
+            for name in [USED, ADVISED] {
+                results.add(Outcome::failed(name, &reason))?;
+            }
         }
     }
 
-    let archive = result::write(project, &dir, &found, &outcomes)?;
-    result::record(project, &outcomes)?;
-    println!("\n{}\nAttach {} to your report.", result::table(&outcomes), archive.display());
+    println!("\n{}\nAttach {} to your report.", results.table(), results.archive().display());
     println!("Its logs show the names and addresses of the nodes, and a join token of the test cluster.");
-    ensure!(!outcomes.iter().any(Outcome::has_failed), "a scenario has failed");
+    ensure!(!results.has_failure(), "a scenario has failed");
     Ok(())
 }
 

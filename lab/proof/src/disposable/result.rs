@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use xtask::command::Cmd;
 use xtask::duration::format_duration;
 use xtask::long_tests::{self, Pass, VERSION};
@@ -18,7 +18,7 @@ pub struct Outcome {
     detail: String,
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, Copy, PartialEq)]
 enum Verdict {
     Passed(Duration),
     Failed,
@@ -37,62 +37,84 @@ impl Outcome {
     pub fn not_run(scenario: &'static str, reason: &str) -> Self {
         Self { scenario, verdict: Verdict::NotRun, detail: reason.to_owned() }
     }
-
-    pub fn has_failed(&self) -> bool {
-        self.verdict == Verdict::Failed
-    }
 }
 
-/// Records the scenarios that have passed in the list of long tests, so that a release need not repeat them.
-pub fn record(project: &Project, outcomes: &[Outcome]) -> Result<()> {
-    for outcome in outcomes {
-        if let Verdict::Passed(duration) = outcome.verdict {
+/// The outcomes of a run. They are saved after each scenario, so that an interrupted run loses only the current one.
+pub struct Results<'a> {
+    project: &'a Project,
+    /// Has the output of each scenario, and receives the summary and the archive.
+    dir: &'a Path,
+    hosts: &'a [Host],
+    outcomes: Vec<Outcome>,
+}
+
+impl<'a> Results<'a> {
+    pub fn new(project: &'a Project, dir: &'a Path, hosts: &'a [Host], scenarios: &[&'static str]) -> Self {
+        let outcomes = scenarios.iter().map(|name| Outcome::not_run(name, "the run was interrupted"));
+        Self { project, dir, hosts, outcomes: outcomes.collect() }
+    }
+
+    /// Writes the archive with this outcome. A pass is also recorded in the list of long tests, so that a release need
+    /// not repeat the scenario.
+    pub fn add(&mut self, outcome: Outcome) -> Result<()> {
+        let (scenario, verdict) = (outcome.scenario, outcome.verdict);
+        let entry = self.outcomes.iter_mut().find(|entry| entry.scenario == scenario);
+        *entry.with_context(|| format!("{scenario} is not part of this run"))? = outcome;
+        self.write()?;
+        if let Verdict::Passed(duration) = verdict {
             let pass = Pass::today()?;
-            long_tests::update(project, outcome.scenario, |test| test.record_pass(pass, duration))?;
+            long_tests::update(self.project, scenario, |test| test.record_pass(pass, duration))?;
         }
+        Ok(())
     }
-    Ok(())
-}
 
-pub fn table(outcomes: &[Outcome]) -> String {
-    let row = |outcome: &Outcome| {
-        let verdict = match outcome.verdict {
-            Verdict::Passed(_) => "passed",
-            Verdict::Failed => "FAILED",
-            Verdict::NotRun => "not run",
+    pub fn has_failure(&self) -> bool {
+        self.outcomes.iter().any(|outcome| outcome.verdict == Verdict::Failed)
+    }
+
+    pub fn archive(&self) -> PathBuf {
+        self.dir.join("result.tar.gz")
+    }
+
+    pub fn table(&self) -> String {
+        let row = |outcome: &Outcome| {
+            let verdict = match outcome.verdict {
+                Verdict::Passed(_) => "passed",
+                Verdict::Failed => "FAILED",
+                Verdict::NotRun => "not run",
+            };
+            format!("- {}: {verdict} ({})\n", outcome.scenario, outcome.detail)
         };
-        format!("- {}: {verdict} ({})\n", outcome.scenario, outcome.detail)
-    };
-    outcomes.iter().map(row).collect()
-}
-
-/// Writes the summary into `dir`, which has the output of each scenario, and returns the path of the archive.
-pub fn write(project: &Project, dir: &Path, hosts: &[Host], outcomes: &[Outcome]) -> Result<PathBuf> {
-    let git = Cmd::new("git").args(["describe", "--always", "--dirty", "--exclude=*"]).dir(project.root());
-    let commit = git.read().unwrap_or_else(|_| "unknown".to_owned());
-    let systems: String =
-        hosts.iter().map(|host| format!("- {}: {}\n", host.name(), host.system())).collect();
-    let summary = format!(
-        "# sddc.pve {VERSION} (commit {}), {}\n\n## Scenarios\n\n{}\n## Hosts\n\n{systems}",
-        commit.trim(),
-        Pass::today()?.date,
-        table(outcomes)
-    );
-    fs::write(dir.join("result.md"), summary)?;
-
-    let mut files = vec![dir.join("result.md")];
-    for outcome in outcomes {
-        // A scenario that has not started may have logs of an earlier run.
-        let output = dir.join(format!("{}.log", outcome.scenario));
-        if output.exists() {
-            files.push(output);
-            files.extend(logs(&project.target().join("acceptance").join(outcome.scenario))?);
-        }
+        self.outcomes.iter().map(row).collect()
     }
-    let archive = dir.join("result.tar.gz");
-    let names: Result<Vec<&Path>, _> = files.iter().map(|file| file.strip_prefix(project.target())).collect();
-    Cmd::new("tar").arg("-czf").arg(&archive).args(names?).dir(project.target()).read()?;
-    Ok(archive)
+
+    fn write(&self) -> Result<()> {
+        let git = Cmd::new("git").args(["describe", "--always", "--dirty", "--exclude=*"]);
+        let commit = git.dir(self.project.root()).read().unwrap_or_else(|_| "unknown".to_owned());
+        let systems: String =
+            self.hosts.iter().map(|host| format!("- {}: {}\n", host.name(), host.system())).collect();
+        let summary = format!(
+            "# sddc.pve {VERSION} (commit {}), {}\n\n## Scenarios\n\n{}\n## Hosts\n\n{systems}",
+            commit.trim(),
+            Pass::today()?.date,
+            self.table()
+        );
+        fs::write(self.dir.join("result.md"), summary)?;
+
+        let target = self.project.target();
+        let mut files = vec![self.dir.join("result.md")];
+        for outcome in &self.outcomes {
+            // A scenario that has not started may have logs of an earlier run.
+            let output = self.dir.join(format!("{}.log", outcome.scenario));
+            if output.exists() {
+                files.push(output);
+                files.extend(logs(&target.join("acceptance").join(outcome.scenario))?);
+            }
+        }
+        let names: Result<Vec<&Path>, _> = files.iter().map(|file| file.strip_prefix(&target)).collect();
+        Cmd::new("tar").arg("-czf").arg(self.archive()).args(names?).dir(&target).read()?;
+        Ok(())
+    }
 }
 
 /// Lists the logs in the directory of a scenario. Its other files include archives with the cluster's keys.
@@ -127,13 +149,37 @@ mod tests {
         }
         let dir = project.target().join("disposable");
         let hosts = [Host::new("root@a", Ok("name: one\nsystem: pve-manager/9.1\nsystem: UEFI".to_owned()))];
-        let outcomes = [Outcome::failed("a", "see a.log"), Outcome::not_run("b", "no host")];
-        let archive = write(&project, &dir, &hosts, &outcomes).unwrap();
-        let listing = Cmd::new("tar").arg("-tzf").arg(archive).read().unwrap();
+        let mut results = Results::new(&project, &dir, &hosts, &["a", "b"]);
+        results.add(Outcome::failed("a", "see a.log")).unwrap();
+        results.add(Outcome::not_run("b", "no host")).unwrap();
+        assert!(results.has_failure());
+        let listing = Cmd::new("tar").arg("-tzf").arg(results.archive()).read().unwrap();
         assert_eq!(listing, "disposable/result.md\ndisposable/a.log\nacceptance/a/site.log\n");
         let summary = fs::read_to_string(dir.join("result.md")).unwrap();
         let end =
             "- a: FAILED (see a.log)\n- b: not run (no host)\n\n## Hosts\n\n- one: pve-manager/9.1, UEFI\n";
         assert!(summary.ends_with(end), "{summary}");
+    }
+
+    #[test]
+    fn an_interrupted_run_keeps_the_scenarios_that_have_finished() {
+        let root = tempfile::tempdir().unwrap();
+        let project = Project::at(root.path().to_owned());
+        let dir = project.target().join("disposable");
+        fs::create_dir_all(&dir).unwrap();
+        fs::create_dir_all(project.path("xtask")).unwrap();
+        fs::write(project.path(long_tests::FILE), "[area]\na 1 never\nb 1 never\n").unwrap();
+
+        let mut results = Results::new(&project, &dir, &[], &["a", "b"]);
+        results.add(Outcome::passed("a", Duration::from_secs(90))).unwrap();
+
+        let tests = long_tests::read(&project).unwrap();
+        assert_eq!((tests[0].is_current(VERSION), tests[1].is_current(VERSION)), (true, false));
+        let tar = Cmd::new("tar").arg("-xzOf").arg(results.archive()).arg("disposable/result.md");
+        let summary = tar.read().unwrap();
+        assert!(
+            summary.contains("- a: passed (1:30 min)\n- b: not run (the run was interrupted)\n"),
+            "{summary}"
+        );
     }
 }
