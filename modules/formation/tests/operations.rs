@@ -13,12 +13,14 @@ use fake::Fake;
 use formation::create;
 use formation::join::{JoinMethod, Request};
 use formats::corosync_conf::LinkAddress;
-use host::{Output, RunError};
+use host::{Deadline, Output, RunError};
 use operation::{
-    Journal, PreviousOperation, State, Step, UNIT, journal, perform, recover_previous, run_unit, unfinished,
+    Journal, PreviousOperation, State, Step, UNIT, journal, perform, recover_previous, run_unit, running,
+    unfinished,
 };
 
 const PASSWORD: &str = "Very-Secret-9!";
+const LOCK: &str = "/run/sddc-pve/operation.lock";
 
 /// Returns a fake node that runs operations in units, and a log of its `systemd-run` command lines. Starting a unit
 /// calls `start`, and querying its state returns `state`.
@@ -86,6 +88,19 @@ fn link_probe_responder_is_stopped_before_the_operation_starts() {
     let calls = fake.calls();
     let position = |prefix: &str| calls.iter().position(|line| line.starts_with(prefix)).unwrap();
     assert!(position("systemctl stop sddc-pve-link-probe.service") < position("systemd-run"), "{calls:?}");
+}
+
+#[test]
+fn node_that_has_entered_a_cluster_since_the_checks_neither_creates_nor_joins_one() {
+    let (fake, command_lines) = with_units(|_| {}, "active");
+    fake.write("/etc/pve/corosync.conf", "totem {\n}\n");
+    let (node, timeout) = (fake.node(), Duration::from_secs(60));
+    for error in
+        [perform(&node, create_request(), timeout).err(), perform(&node, join_request(), timeout).err()]
+    {
+        assert!(format!("{error:?}").contains("has become a member of a cluster"), "{error:?}");
+    }
+    assert!(command_lines.lock().unwrap().is_empty() && Journal::all(&node).unwrap().is_empty());
 }
 
 fn unfinished_join(fake: &Fake) -> Journal {
@@ -180,6 +195,43 @@ fn rerun_attaches_to_the_same_operation_and_returns_its_outcome() {
         recover_previous(&node, "join", "pve2 into \"oracle\"", Duration::from_secs(60), false).unwrap();
     let PreviousOperation::Attached(report) = outcome else { panic!("{outcome:?}") };
     assert!(report.attached && report.result["members"][1] == "pve2");
+}
+
+/// Returns a node with an unfinished join, whose unit another run starts after systemd has been asked `queries` times.
+fn with_late_unit(queries: usize) -> (Fake, Arc<Mutex<Vec<String>>>) {
+    let (fake, command_lines) = with_units(|_| {}, "active");
+    unfinished_join(&fake);
+    fake.write(LOCK, "");
+    let asked = AtomicUsize::new(0);
+    fake.on(move |_, cmd| {
+        let is_early = cmd.args == ["is-active", UNIT] && asked.fetch_add(1, Ordering::Relaxed) < queries;
+        is_early.then(|| Ok(Output { code: Some(3), stdout: "inactive".into(), stderr: String::new() }))
+    });
+    (fake, command_lines)
+}
+
+#[test]
+fn operation_that_another_run_is_starting_is_not_taken_for_an_interrupted_one() {
+    // After the second query, the other run has overtaken this one in recovering the operation.
+    for (queries, check_mode) in [(1, false), (1, true), (2, false)] {
+        let (fake, command_lines) = with_late_unit(queries);
+        let outcome = recover_previous(&fake.node(), "create", "x", Duration::from_secs(60), check_mode);
+        let text = format!("{outcome:?}");
+        assert!(text.contains("is in progress on this node"), "{queries} {check_mode}: {text}");
+        assert!(command_lines.lock().unwrap().is_empty());
+    }
+    let (fake, _) = with_late_unit(1);
+    assert_eq!(running(&fake.node()).unwrap().map(|journal| journal.id).as_deref(), Some("1-join"));
+}
+
+#[test]
+fn state_of_an_operation_is_not_decided_while_another_run_holds_the_lock() {
+    let (fake, _) = with_late_unit(usize::MAX);
+    let node = fake.node();
+    let lock = node.lock(LOCK, Deadline::after(&node, Duration::ZERO)).unwrap();
+    assert!(running(&node).is_err_and(|error| error.to_string().contains(LOCK)));
+    drop(lock);
+    assert!(running(&node).unwrap().is_none());
 }
 
 #[test]

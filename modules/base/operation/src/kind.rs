@@ -30,8 +30,9 @@ pub trait Operation: DeserializeOwned + Serialize {
     /// Returns the operation's entry for the audit log.
     fn audit_entry(&self) -> Entry;
 
-    /// Stops anything that conflicts with the operation, before it starts.
-    fn stop_conflicting(_node: &Node) -> anyhow::Result<()> {
+    /// Runs just before the operation starts, when no other one can. It fails if the request has become outdated since
+    /// it was planned, and stops anything that conflicts with it.
+    fn before_start(&self, _node: &Node) -> anyhow::Result<()> {
         Ok(())
     }
 

@@ -38,7 +38,9 @@ pub use unit::{
     run_unit, wait_until_unloaded,
 };
 
+/// Held from the moment a journal is marked as running until its unit has started.
 const LOCK: &str = "/run/sddc-pve/operation.lock";
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time allowed after the deadline for rolling back or finishing. Services must stop and start, the API must come back,
 /// and a cluster lock whose holder was killed takes 120 s to expire.
 const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(180);
@@ -148,9 +150,9 @@ pub fn recover_previous(
     timeout: Duration,
     check_mode: bool,
 ) -> anyhow::Result<PreviousOperation> {
-    let Some(journal) = unfinished(node)? else { return Ok(PreviousOperation::Clear) };
+    let Some((journal, is_alive)) = unfinished_and_alive(node)? else { return Ok(PreviousOperation::Clear) };
     let is_same = journal.kind == kind && journal.target == target;
-    if unit::is_alive(node)? {
+    if is_alive {
         ensure!(
             is_same,
             "{} is in progress on this node: wait for it to finish, or see \"systemctl status {}\"",
@@ -173,11 +175,13 @@ pub fn recover_previous(
             journal.title()
         )));
     }
-    // The state may have changed between the two checks, so read it again under the lock. The lock's directory is
+    // Another run may have begun the recovery since, so read the state again under the lock. The lock's directory is
     // created first, because it does not survive a power failure.
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
-    let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
-    let Some(mut journal) = unfinished(node)?.filter(|current| current.id == journal.id) else {
+    let lock = node.lock(LOCK, Deadline::after(node, LOCK_TIMEOUT))?;
+    let is_alive = unit::is_alive(node)?;
+    let Some(mut journal) = unfinished(node)?.filter(|current| current.id == journal.id && !is_alive) else {
+        drop(lock);
         return recover_previous(node, kind, target, timeout, check_mode);
     };
     let previous_kind = Kind::by_name(&journal.kind);
@@ -243,14 +247,14 @@ pub fn perform<T: Operation>(
 /// Starts an operation and returns its ID.
 pub fn begin<T: Operation>(node: &Node, operation: T, timeout: Duration) -> anyhow::Result<String> {
     node.create_private_dir(host::paths::RUNTIME_DIR)?;
-    let lock = node.lock(LOCK, Deadline::after(node, Duration::from_secs(10)))?;
+    let lock = node.lock(LOCK, Deadline::after(node, LOCK_TIMEOUT))?;
     if let Some(concurrent) = unfinished(node)? {
         bail!(
             "{} started at the same time: try again; if it is the same operation, the next run will wait for it",
             concurrent.title()
         );
     }
-    T::stop_conflicting(node)?;
+    operation.before_start(node)?;
     let started = journal::unix_seconds(node);
     let millis = node.now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().subsec_millis();
     let journal = Journal {
@@ -301,10 +305,21 @@ pub fn unfinished(node: &Node) -> anyhow::Result<Option<Journal>> {
 
 /// Returns the journal of the operation whose process is running, if there is one.
 pub fn running(node: &Node) -> anyhow::Result<Option<Journal>> {
-    match unfinished(node)? {
-        Some(journal) if unit::is_alive(node)? => Ok(Some(journal)),
-        _ => Ok(None),
+    Ok(unfinished_and_alive(node)?.and_then(|(journal, is_alive)| is_alive.then_some(journal)))
+}
+
+/// Returns the journal of the unfinished operation, and whether its process is running.
+fn unfinished_and_alive(node: &Node) -> anyhow::Result<Option<(Journal, bool)>> {
+    let Some(journal) = unfinished(node)? else { return Ok(None) };
+    if unit::is_alive(node)? {
+        return Ok(Some((journal, true)));
     }
+    // Another run may be about to start the unit, so wait for its lock. The unit may also have just finished, so the
+    // journal is read last.
+    let deadline = Deadline::after(node, LOCK_TIMEOUT);
+    let _lock = node.exists(LOCK).then(|| node.lock_shared(LOCK, deadline)).transpose()?;
+    let is_alive = unit::is_alive(node)?;
+    Ok(unfinished(node)?.map(|journal| (journal, is_alive)))
 }
 
 fn wait_for_completion(node: &Node, id: &str, timeout: Duration) -> anyhow::Result<Report> {

@@ -96,6 +96,16 @@ pub fn name_problem(name: &str) -> Option<String> {
     ))
 }
 
+/// Fails if the node has entered a cluster since its facts were gathered. A creation or a join would fail on such a node,
+/// and its rollback would take the node out of that cluster.
+pub(crate) fn ensure_still_standalone(node: &Node) -> anyhow::Result<()> {
+    ensure!(
+        !node.exists(SHARED_CONF),
+        "this node has become a member of a cluster since it was checked, so nothing was changed: run this again"
+    );
+    Ok(())
+}
+
 operation::register!(Request);
 
 impl Operation for Request {
@@ -111,7 +121,8 @@ impl Operation for Request {
         Entry::for_cluster(&self.cluster_name, vec![self.node.clone()])
     }
 
-    fn stop_conflicting(node: &Node) -> anyhow::Result<()> {
+    fn before_start(&self, node: &Node) -> anyhow::Result<()> {
+        ensure_still_standalone(node)?;
         preparation::link_probe::unit::release_ports(node)
     }
 

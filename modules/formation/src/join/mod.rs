@@ -192,7 +192,10 @@ impl Operation for Request {
         Entry { method: Some(self.method_name().to_owned()), credential: self.credential(), ..entry }
     }
 
-    fn stop_conflicting(node: &Node) -> anyhow::Result<()> {
+    fn before_start(&self, node: &Node) -> anyhow::Result<()> {
+        if !matches!(self.method, JoinMethod::Finish) {
+            crate::create::ensure_still_standalone(node)?;
+        }
         preparation::link_probe::unit::release_ports(node)
     }
 
