@@ -257,7 +257,8 @@ fn test_tasks() -> Vec<(&'static str, Value)> {
         "cluster_name": "x", "nodes": [], "only": ["running-as-root"], "report_only": true
     }});
     let user_check = |extra: Value| merged(user_check_task.clone(), extra);
-    let create = json!({ "sddc.pve.pve_cluster_create": { "cluster_name": "delivered" }});
+    // With a single name, the module would refuse whichever node comes second.
+    let create = json!({ "sddc.pve.pve_cluster_create": { "cluster_name": "of-{{ inventory_hostname }}" }});
     let join = |nodeid: &str| {
         json!({ "sddc.pve.pve_cluster_join": {
             "cluster_name": "x", "method": "api", "password": SECRET, "nodeid": nodeid
