@@ -25,7 +25,7 @@ impl Hosts for Observed {
             "hosts_by_step": {"test_sources_and_password": [], "prepare_node": ["b"], "create_cluster": ["a"]},
             "create_args": {"links": [], "claim": "x"}, "batches": [["b"], ["c"]], "has_failed_join": false,
             "join_args": {"b": {"method": "brokered"}},
-            "needs_password": [], "failed_admissions": [],
+            "needs_password": [], "failed_admissions": [], "makes_ha_pair": false,
             "shared_data": {"x": 1}, "members": [], "absent": [], "skipped_validation_checks": [],
             "validation_timing": each(json!({"stable_for": 1, "timeout": 2})),
         });
