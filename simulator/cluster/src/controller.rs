@@ -94,6 +94,9 @@ impl Controller {
         }
         let message = result.get("msg").and_then(Value::as_str).unwrap_or_default();
         world.log(session.node, &format!("{}: {message}", status.unwrap_or("ok")));
+        for warning in result.get("warnings").and_then(Value::as_array).into_iter().flatten() {
+            world.log(session.node, &format!("warning: {}", warning.as_str().unwrap_or_default()));
+        }
         world.check_summary(session.node, message);
         Reply::Result(result)
     }

@@ -9,8 +9,10 @@ use tools::{pve_firewall, services};
 use super::Subject;
 
 const SCHEDULER: &str = "pvescheduler";
-/// This unit cannot be started manually, so it only has to be enabled.
+/// This unit cannot be started manually, so it only has to be enabled and must not have failed.
 const GUESTS: &str = "pve-guests";
+const GUESTS_REMEDY: &str =
+    "move the node's guests with sddc.pve.maintenance or shut them down, and reboot the node";
 
 pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
     let node = subject.node;
@@ -34,9 +36,13 @@ pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
         states.extend(services::query(node, &others, subject.timeout)?);
     }
     let mut problems = Vec::new();
-    let mut commands = Vec::new();
+    let (mut commands, mut remedies) = (Vec::new(), Vec::new());
     for (name, _, consequence) in units {
         let Some(state) = states.get(name).filter(|state| state.is_installed()) else { continue };
+        if name == GUESTS && state.active == "failed" {
+            problems.push(format!("{name} has failed, so {consequence}"));
+            remedies.push(GUESTS_REMEDY.to_owned());
+        }
         // After a boot, the scheduler waits until all guests have started.
         let is_stopped = name != GUESTS
             && matches!(state.active.as_str(), "inactive" | "failed")
@@ -57,12 +63,13 @@ pub(super) fn guest_services(subject: &Subject<'_>) -> anyhow::Result<Finding> {
             format!("\"systemctl enable {name}\"")
         });
     }
+    remedies.extend((!commands.is_empty()).then(|| format!("run {}", commands.join(" and "))));
     if problems.is_empty() {
         Finding::passed("the services for guests and scheduled jobs are running and enabled")
     } else {
         Finding::failed(
             format!("{}{}", subject.expected.location(&facts.node), problems.join("; ")),
-            format!("run {}", commands.join(" and ")),
+            remedies.join("; "),
         )
     }
 }

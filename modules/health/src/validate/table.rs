@@ -102,8 +102,8 @@ pub(super) const CHECKS: &[Check<CheckFn>] = &[
         "C(pvescheduler) is running and starts at boot. So do C(pve-guests) on a node with guests, C(qmeventd) with \
          VMs, C(pve-firewall) if the firewall is enabled, and C(cron) if C(vzdump.cron) has \
          jobs. A failure is an error in a report, and a warning otherwise.",
-        "Start the service with `systemctl enable --now`. If it is meant to be stopped, add `guest-services:NODE` to \
-         `pve_ignore_checks`.",
+        "Start the service with `systemctl enable --now`. If `pve-guests` has failed, move or shut down the guests, and \
+         reboot the node. If a service is meant to be stopped, add `guest-services:NODE` to `pve_ignore_checks`.",
         services::guest_services,
     ),
     Check::error(

@@ -133,7 +133,7 @@ fn start_goal(scenario: &Scenario, world: &World) -> Option<String> {
             let is_excused = if missing.is_empty() {
                 forgotten.is_superset(&before) && running == &on_boot | &before
             } else {
-                forgotten.is_superset(&missing) && running == on_boot
+                forgotten.is_superset(&missing) && (running == on_boot || needs_reboot(world, node))
             };
             guest_problem(world, node, &before).filter(|_| !is_excused)
         })
@@ -172,8 +172,16 @@ fn service_problem(world: &World) -> Option<String> {
         let (name, state) = (&world.nodes[node].name, world.unit_state(node, unit));
         let is_held = world.is_skipped(node, unit) || world.is_replaced(node, unit);
         let state = if is_held { "held back" } else { state };
-        (state != "active").then(|| format!("{unit} is {state} on {name}"))
+        let is_excused = state == "failed" && unit == GUESTS && needs_reboot(world, node);
+        (state != "active" && !is_excused).then(|| format!("{unit} is {state} on {name}"))
     })
+}
+
+/// Whether the last playbook has warned that the node's pve-guests.service has failed. Only a reboot starts it again.
+fn needs_reboot(world: &World, node: usize) -> bool {
+    let warning = format!("on {}, pve-guests has failed", world.nodes[node].name);
+    let last_run = world.trace.iter().rev().skip_while(|line| !line.starts_with("PLAYBOOK ")).skip(1);
+    last_run.take_while(|line| !line.starts_with("PLAYBOOK ")).any(|line| line.contains(&warning))
 }
 
 /// Returns how the restored cluster differs from the archived one, as far as the selected files are concerned.

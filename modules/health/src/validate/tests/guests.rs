@@ -125,6 +125,22 @@ fn stopped_service_is_reported_where_it_is_needed_and_blocks_no_change() {
 }
 
 #[test]
+fn failure_to_start_the_guests_at_boot_is_reported_with_a_reboot_as_the_remedy() {
+    let finding = |active: &str| {
+        let fake = healthy_member("pve1", "10.88.0.11");
+        fake.machine().put_guest(100, "lxc", "pve1", "");
+        let mut unit = fake.machine().units["pvescheduler.service"].clone();
+        unit.active = active.into();
+        fake.machine().units.insert("pve-guests.service".into(), unit);
+        run_check(&fake, json!({}), "guest-services")
+    };
+    assert_eq!(finding("activating").status, Status::Passed);
+    let failed = finding("failed");
+    assert!(failed.finding.starts_with("on pve1, pve-guests has failed, so guests do not"), "{failed:?}");
+    assert!(failed.hint.ends_with("reboot the node") && !failed.hint.contains("systemctl"), "{failed:?}");
+}
+
+#[test]
 fn scheduler_that_is_held_or_waits_for_the_guests_is_not_reported() {
     let status = |change: fn(&Fake)| {
         let fake = healthy_member("pve1", "10.88.0.11");
