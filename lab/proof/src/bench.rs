@@ -79,6 +79,7 @@ pub fn run(project: &Project, args: &[String]) -> Result<()> {
         }
         columns.push(times.iter().map(|times| median(times)).collect::<Result<Vec<f64>>>()?);
     }
+    lab.down(false)?;
     let table = table(&columns);
     let conditions = conditions(project, rounds)?;
     let is_busy =
