@@ -144,7 +144,7 @@ fn ensure_safe(node: &Node, config: &Value) -> anyhow::Result<()> {
         // either file. Other definitions in both files only add options to one of the node's own interfaces.
         let is_from_sdn = generated.by_name.get(name).is_some_and(|definition| {
             definition.has_address(address)
-                || definition.settings.contains_key(PORTS)
+                || definition.settings.contains_key(PORTS) && !is_vlan_bridge(config, name)
                 || !file.by_name.contains_key(name)
         });
         ensure!(
@@ -178,6 +178,16 @@ fn defines_address(config: &Value, own_name: &str, interface: &str, address: IpA
         })
 }
 
+/// Whether an interface is the bridge, such as `vmbr0v5`, through which a VLAN zone connects one of its VNets to a bridge
+/// that is not VLAN-aware (pve-network `Zones/VlanPlugin.pm`).
+fn is_vlan_bridge(config: &Value, interface: &str) -> bool {
+    let Some((bridge, tag)) = interface.rsplit_once('v') else { return false };
+    config["vnets"]["ids"].as_object().into_iter().flatten().any(|(_, vnet)| {
+        let zone = &config["zones"]["ids"][vnet["zone"].as_str().unwrap_or_default()];
+        zone["type"] == "vlan" && zone["bridge"] == bridge && vnet["tag"].to_string().trim_matches('"') == tag
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use fake::Fake;
@@ -191,6 +201,7 @@ mod tests {
         fake.write(
             INTERFACES,
             "iface ens20 inet manual\n\niface vmbr0 inet static\n\taddress 10.88.0.11/24\n\n\
+             iface vmbr0v5 inet static\n\taddress 10.5.0.11/24\n\n\
              iface stor inet static\n\taddress 10.60.0.11/24\n\nsource /etc/network/interfaces.d/*\n",
         );
         fake.write(GENERATED, format!("iface {interface} inet static\n\t{generated}\n"));
@@ -241,6 +252,23 @@ mod tests {
         let applied = json!({"vnets": {"ids": {"stor": {}}}});
         let refusal = obstacle(applied, "bridge_ports none", "stor", "10.61.0.5").unwrap();
         assert!(refusal.contains("would remove the address 10.61.0.5"), "{refusal}");
+    }
+
+    #[test]
+    fn own_address_on_the_bridge_of_a_vlan_survives_a_reload_only_if_the_cluster_has_that_vlan() {
+        let found = |tag: Value, interface: &str, address: &str| {
+            let applied = json!({
+                "zones": {"ids": {"lan": {"type": "vlan", "bridge": "vmbr0"}}},
+                "vnets": {"ids": {"office": {"zone": "lan", "tag": tag}}},
+            });
+            obstacle(applied, "bridge_ports ens20.5 pr_office", interface, address)
+        };
+        assert_eq!(found(json!(5), "vmbr0v5", "10.5.0.11"), None);
+        assert_eq!(found(json!("5"), "vmbr0v5", "10.5.0.11"), None);
+        assert!(found(json!(6), "vmbr0v5", "10.5.0.11").is_some());
+        // The node's own file has neither of these addresses.
+        assert!(found(json!(5), "vmbr0v5", "10.5.0.99").is_some());
+        assert!(found(json!(6), "vmbr0v6", "10.6.0.11").is_some());
     }
 
     #[test]
