@@ -47,7 +47,7 @@ refusal=$(! ceph osd purge-new "$osd_id" --yes-i-really-mean-it 2>&1); echo "$re
 new_osd() { ceph osd new "$(cat /proc/sys/kernel/random/uuid)"; }
 typed 'ceph osd purge-new ID --yes-i-really-mean-it' ID="$(new_osd)"; says purged
 typed 'ceph osd purge-new {} --yes-i-really-mean-it' {}="$(new_osd)"; says purged
-typed 'systemctl reset-failed; systemctl start ceph-osd@ID' ID="$osd_id"; systemctl is-active --quiet "ceph-osd@$osd_id"
+typed 'systemctl reset-failed ceph-osd@ID; systemctl start ceph-osd@ID' ID="$osd_id" ID="$osd_id"; systemctl is-active --quiet "ceph-osd@$osd_id"
 
 # A wiped disk has no signature and is zeroed at both ends.
 is_wiped() { [ -z "$(wipefs "$spare")" ] && cmp --bytes 1M "$spare" /dev/zero && tail --bytes 512 "$spare" | cmp --bytes 512 - /dev/zero; }

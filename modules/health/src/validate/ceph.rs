@@ -141,8 +141,9 @@ fn monitors(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
 
 fn osds(ceph: &Subject<'_>) -> anyhow::Result<Finding> {
     let Ok(status) = &ceph.status else { return Finding::skipped(NO_RESPONSE) };
-    let down_hint = "find the OSD's node with \"ceph osd tree\" and run \"systemctl reset-failed; systemctl start ceph-osd@ID\" \
-         there; if its disk has failed, run sddc.pve.ceph -e pve_ceph_replace=ID";
+    let down_hint = "find the OSD's node with \"ceph osd tree\" and run \
+         \"systemctl reset-failed ceph-osd@ID; systemctl start ceph-osd@ID\" there; if its disk has failed, run \
+         sddc.pve.ceph -e pve_ceph_replace=ID";
     let out_hint = "\"ceph osd tree\" shows the OSD with a REWEIGHT of 0: put it back in use with \"ceph osd in ID\", or remove \
          it with sddc.pve.ceph -e pve_ceph_drain=osd.ID";
     if let Some(failed) = ceph.warnings(status, "ceph-osds", down_hint) {
