@@ -45,13 +45,17 @@ pub struct Results<'a> {
     /// Has the output of each scenario, and receives the summary and the archive.
     dir: &'a Path,
     hosts: &'a [Host],
+    /// The commit under test. It is read at the start, because a recorded pass changes a tracked file.
+    commit: String,
     outcomes: Vec<Outcome>,
 }
 
 impl<'a> Results<'a> {
     pub fn new(project: &'a Project, dir: &'a Path, hosts: &'a [Host], scenarios: &[&'static str]) -> Self {
         let outcomes = scenarios.iter().map(|name| Outcome::not_run(name, "the run was interrupted"));
-        Self { project, dir, hosts, outcomes: outcomes.collect() }
+        let git = Cmd::new("git").args(["describe", "--always", "--dirty", "--exclude=*"]);
+        let commit = git.dir(project.root()).read().unwrap_or_else(|_| "unknown".to_owned());
+        Self { project, dir, hosts, commit, outcomes: outcomes.collect() }
     }
 
     /// Writes the archive with this outcome. A pass is also recorded in the list of long tests, so that a release need
@@ -89,13 +93,11 @@ impl<'a> Results<'a> {
     }
 
     fn write(&self) -> Result<()> {
-        let git = Cmd::new("git").args(["describe", "--always", "--dirty", "--exclude=*"]);
-        let commit = git.dir(self.project.root()).read().unwrap_or_else(|_| "unknown".to_owned());
         let systems: String =
             self.hosts.iter().map(|host| format!("- {}: {}\n", host.name(), host.system())).collect();
         let summary = format!(
             "# sddc.pve {VERSION} (commit {}), {}\n\n## Scenarios\n\n{}\n## Hosts\n\n{systems}",
-            commit.trim(),
+            self.commit.trim(),
             Pass::today()?.date,
             self.table()
         );
