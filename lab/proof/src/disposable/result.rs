@@ -184,4 +184,34 @@ mod tests {
             "{summary}"
         );
     }
+
+    #[test]
+    fn only_a_change_from_before_the_run_marks_the_commit_as_dirty() {
+        let root = tempfile::tempdir().unwrap();
+        let project = Project::at(root.path().to_owned());
+        let dir = project.target().join("disposable");
+        fs::create_dir_all(&dir).unwrap();
+        fs::create_dir_all(project.path("xtask")).unwrap();
+        fs::write(project.path(long_tests::FILE), "[area]\na 1 never\nb 1 never\n").unwrap();
+        let git = |args: &str| {
+            let git = Cmd::new("git").args(["-c", "user.name=test", "-c", "user.email=test@example.org"]);
+            git.args(args.split(' ')).dir(root.path()).read().unwrap()
+        };
+        git("init");
+        git("add xtask");
+        git("commit --no-gpg-sign --no-verify --message=test");
+        let commit = git("rev-parse --short HEAD").trim().to_owned();
+        let run = || {
+            let mut results = Results::new(&project, &dir, &[], &["a", "b"]);
+            for scenario in ["a", "b"] {
+                results.add(Outcome::passed(scenario, Duration::from_secs(90))).unwrap();
+            }
+            fs::read_to_string(dir.join("result.md")).unwrap()
+        };
+
+        let first = run();
+        assert!(first.contains(&format!("(commit {commit})")), "{first}");
+        let second = run();
+        assert!(second.contains(&format!("(commit {commit}-dirty)")), "{second}");
+    }
 }
