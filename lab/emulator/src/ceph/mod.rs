@@ -21,6 +21,7 @@ use crate::api::{ApiError, ApiResult, Params, Request, not_modelled};
 use crate::host::Host;
 use crate::tasks::Task;
 
+pub use rados::query;
 pub use status::{print_status, start_or_stop};
 pub use storage::{Storage, add as add_storage, remove as remove_storage, set as set_storage, storages};
 

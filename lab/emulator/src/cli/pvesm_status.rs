@@ -1,7 +1,5 @@
 //! `pvesm status`: the capacity and usage of each storage, in KiB.
 
-use serde_json::Value;
-
 use super::output;
 use crate::host::Host;
 use crate::{ceph, migration};
@@ -63,9 +61,10 @@ fn directory_capacity(host: &Host, path: &str) -> Capacity {
     numbers.try_into().ok()
 }
 
+/// Asks the monitors through librados, as `PVE::Storage::RBDPlugin` does. On a busy host, the program `ceph` needs several
+/// seconds just to start.
 fn pool_capacity(host: &Host, pool: &str) -> Capacity {
-    let df_output: Value =
-        serde_json::from_str(&host.run(&["timeout", "10", "ceph", "df", "-f", "json"]).stdout).ok()?;
+    let df_output = ceph::query(host, "df").inspect_err(|error| eprint!("{}", error.message)).ok()?;
     let pool_entry = df_output["pools"].as_array()?.iter().find(|entry| entry["name"] == pool)?;
     let (stored, free) =
         (pool_entry["stats"]["stored"].as_u64()?, pool_entry["stats"]["max_avail"].as_u64()?);
