@@ -134,6 +134,16 @@ fn logs(dir: &Path) -> Result<Vec<PathBuf>> {
 mod tests {
     use super::*;
 
+    /// Returns a project with the long tests `a` and `b`, and the directory for the results.
+    fn project_with_two_tests(root: &Path) -> (Project, PathBuf) {
+        let project = Project::at(root.to_owned());
+        let dir = project.target().join("disposable");
+        fs::create_dir_all(&dir).unwrap();
+        fs::create_dir_all(project.path("xtask")).unwrap();
+        fs::write(project.path(long_tests::FILE), "[area]\na 1 never\nb 1 never\n").unwrap();
+        (project, dir)
+    }
+
     #[test]
     fn the_archive_has_the_summary_and_the_logs_of_this_run_and_nothing_else() {
         let root = tempfile::tempdir().unwrap();
@@ -166,11 +176,7 @@ mod tests {
     #[test]
     fn an_interrupted_run_keeps_the_scenarios_that_have_finished() {
         let root = tempfile::tempdir().unwrap();
-        let project = Project::at(root.path().to_owned());
-        let dir = project.target().join("disposable");
-        fs::create_dir_all(&dir).unwrap();
-        fs::create_dir_all(project.path("xtask")).unwrap();
-        fs::write(project.path(long_tests::FILE), "[area]\na 1 never\nb 1 never\n").unwrap();
+        let (project, dir) = project_with_two_tests(root.path());
 
         let mut results = Results::new(&project, &dir, &[], &["a", "b"]);
         results.add(Outcome::passed("a", Duration::from_secs(90))).unwrap();
@@ -188,11 +194,7 @@ mod tests {
     #[test]
     fn only_a_change_from_before_the_run_marks_the_commit_as_dirty() {
         let root = tempfile::tempdir().unwrap();
-        let project = Project::at(root.path().to_owned());
-        let dir = project.target().join("disposable");
-        fs::create_dir_all(&dir).unwrap();
-        fs::create_dir_all(project.path("xtask")).unwrap();
-        fs::write(project.path(long_tests::FILE), "[area]\na 1 never\nb 1 never\n").unwrap();
+        let (project, dir) = project_with_two_tests(root.path());
         let git = |args: &str| {
             let git = Cmd::new("git").args(["-c", "user.name=test", "-c", "user.email=test@example.org"]);
             git.args(args.split(' ')).dir(root.path()).read().unwrap()
