@@ -415,6 +415,8 @@ impl Machine {
                 self.online.get_or_insert(previous_nodes.into_iter().map(|node| node.name).collect());
             }
             self.write(LOCAL_CONF, &shared_text);
+            // A reload ends the effect of `pvecm expected`.
+            self.expected_votes = None;
         }
         let members =
             self.members.clone().unwrap_or_else(|| self.members_text(shared.as_deref(), quorum.as_ref()));

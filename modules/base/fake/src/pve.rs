@@ -200,9 +200,13 @@ fn share_root_keys(machine: &mut Machine, name: &str) {
 }
 
 fn delnode(machine: &mut Machine, name: &str) -> String {
-    let is_quorate = machine.quorum().is_some_and(|quorum| quorum.quorate);
+    let is_quorate = |machine: &Machine| machine.quorum().is_some_and(|quorum| quorum.quorate);
+    let lock = machine.path("/etc/pve/priv/lock/file-corosync_conf");
+    if lock.exists() {
+        return "cfs-lock 'file-corosync_conf' error: got lock request timeout\n".to_owned();
+    }
     if let Ok(mut conf) = CorosyncConf::parse(&machine.read(SHARED))
-        && is_quorate
+        && is_quorate(machine)
     {
         let nodeid_of = |name: &str| conf.node(name).map(|node| node.nodeid);
         if nodeid_of(name) == nodeid_of(&machine.hostname) {
@@ -215,6 +219,10 @@ fn delnode(machine: &mut Machine, name: &str) -> String {
         machine.write(SHARED, conf.render());
         machine.write(LOCAL, conf.render());
         machine.expected_votes = None;
+        // The write returns only after corosync has reloaded, which may be too late to release the lock.
+        if !is_quorate(machine) {
+            fs::create_dir_all(lock).expect("the lock directory is writable");
+        }
     }
     "Killing node 2\n".to_owned()
 }

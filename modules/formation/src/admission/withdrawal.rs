@@ -112,10 +112,9 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
         return Ok(Method::Direct);
     }
     // The check above has established that all other pending nodes are stopped.
-    let is_first_batch = membership.online.len() == 1 && membership.offline_members().is_empty();
     let commands = format!("\"pvecm expected 1\" and \"pvecm delnode {name}\"");
     ensure!(
-        is_first_batch,
+        is_only_member(&membership),
         "the cluster has no quorum: bring the other members online\n  only if you are sure that they are powered \
          off, run {commands} on this node"
     );
@@ -129,6 +128,15 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
         "the cluster has had no quorum since {name:?} was admitted as its second node, and {uncertainty}: make sure that \
          there is no other member, stop corosync on the new node (systemctl stop corosync), then run {commands} here"
     )
+}
+
+/// Whether no other node in the node list has ever been online.
+fn is_only_member(membership: &MembershipState) -> bool {
+    membership.online.len() == 1 && membership.offline_members().is_empty()
+}
+
+fn query_membership(node: &Node) -> anyhow::Result<MembershipState> {
+    MembershipState::query(node, &observe::shared_conf(node)?.context("this node is not in a cluster")?)
 }
 
 /// Whether this node's journal shows that it was the only member when it admitted the node `name`.
@@ -180,6 +188,27 @@ fn lower_expected_votes(run: &Run<'_>, request: &Request) -> anyhow::Result<((),
     Ok(((), "this node is quorate on its own".to_owned()))
 }
 
+/// Runs `pvecm delnode`, and verifies that the node has left the node list.
+fn delete_node(run: &mut Run<'_>, name: &str) -> anyhow::Result<((), String)> {
+    let message = delist::remove(run, name)?;
+    let condition = format!("{name:?} to disappear from corosync.conf");
+    run.deadline
+        .within(run.node, Duration::from_secs(15))
+        .wait(run.node, &condition, Duration::from_millis(100), || {
+            Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(name)) {
+                None => Progress::Done(()),
+                Some(_) => Progress::Pending("the node is still in the node list".to_owned()),
+            })
+        })
+        .with_context(|| format!("pvecm delnode did not remove the node: {message}"))?;
+    wait_until_loaded(run)?;
+    Ok(((), message))
+}
+
+fn wait_until_loaded(run: &Run<'_>) -> anyhow::Result<u64> {
+    reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))
+}
+
 /// The result of a withdrawal.
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub struct Withdrawal {
@@ -220,25 +249,21 @@ impl Operation for Request {
             }
             return Ok(Withdrawal::default());
         }
-        run.step(&format!("remove {name} from the cluster"), |run| {
-            let message = delist::remove(run, &name)?;
-            let condition = format!("{name:?} to disappear from corosync.conf");
-            run.deadline
-                .within(run.node, Duration::from_secs(15))
-                .wait(run.node, &condition, Duration::from_millis(100), || {
-                    Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(&name)) {
-                        None => Progress::Done(()),
-                        Some(_) => Progress::Pending("the node is still in the node list".to_owned()),
-                    })
-                })
-                .with_context(|| format!("pvecm delnode did not remove the node: {message}"))?;
-            reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
-            Ok(((), message))
-        })?;
-        // corosync recalculates the expected votes from the new node list, which may contain further stopped nodes.
-        let conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
-        if method == Method::LowerExpectedVotes && !MembershipState::query(run.node, &conf)?.is_quorate {
-            run.step("expect one vote once more", |run| lower_expected_votes(run, &self))?;
+        let step = format!("remove {name} from the cluster");
+        let membership = query_membership(run.node)?;
+        if is_only_member(&membership) && membership.nodes.len() > 2 {
+            // corosync recalculates the expected votes from the new node list, which has further stopped nodes, so this
+            // member loses quorum. `pvecm delnode` could not release its lock, which would block the next withdrawal.
+            let _conf_lock = run.step(&step, |run| {
+                let conf_lock = delist::remove_directly(run, &name)?;
+                wait_until_loaded(run)?;
+                Ok((conf_lock, "removed from corosync.conf".to_owned()))
+            })?;
+            if !query_membership(run.node)?.is_quorate {
+                run.step("expect one vote once more", |run| lower_expected_votes(run, &self))?;
+            }
+        } else {
+            run.step(&step, |run| delete_node(run, &name))?;
         }
         remove_leftovers(run, &name)?;
         drop(lock);
@@ -253,11 +278,12 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn the_first_node_keeps_quorum_while_the_others_are_withdrawn_one_by_one() {
+    /// Withdraws both nodes of a failed first batch, and checks the first node after each.
+    fn withdraw_first_batch(expected_votes: Option<u32>) {
         let conf = golden::file_in("12-three-nodes/pve1-files/corosync-conf-pve");
         let fake = Fake::member("pve1", "10.88.0.11", &conf);
         fake.machine().online = Some([].into());
+        fake.machine().expected_votes = expected_votes;
         for (name, other) in [("pve2", "pve3"), ("pve3", "pve2")] {
             let request = Request {
                 cluster_name: "oracle".to_owned(),
@@ -271,6 +297,17 @@ mod tests {
             let conf = observe::shared_conf(&fake.node()).unwrap().unwrap();
             assert!(conf.node(name).is_none());
             assert!(MembershipState::query(&fake.node(), &conf).unwrap().is_quorate, "without {name}");
+            assert_eq!(fake.node().list("/etc/pve/priv/lock").unwrap(), [""; 0], "without {name}");
         }
+    }
+
+    #[test]
+    fn the_first_node_keeps_quorum_and_no_lock_while_the_others_are_withdrawn_one_by_one() {
+        withdraw_first_batch(None);
+    }
+
+    #[test]
+    fn a_withdrawal_restores_the_expected_votes_that_an_earlier_attempt_had_lowered() {
+        withdraw_first_batch(Some(1));
     }
 }

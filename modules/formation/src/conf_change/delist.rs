@@ -2,7 +2,8 @@
 //! `removal`, decide whether the node may be removed and verify the result.
 
 use anyhow::Context;
-use host::Cmd;
+use formats::corosync_conf::CorosyncConf;
+use host::{Cmd, Node};
 use operation::Run;
 use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 
@@ -15,13 +16,8 @@ use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 /// list is therefore written directly.
 pub fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let node = run.node;
-    let read_shared_conf = || observe::shared_conf(node)?.context("this node is not in a cluster");
-    if read_shared_conf()?.has_duplicate_id(name) {
-        let _lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
-        let mut conf = read_shared_conf()?;
-        let existing_problems = conf.problems();
-        conf.remove_node(name);
-        crate::conf_change::reload::write_next_version(node, conf, &existing_problems)?;
+    if read_shared_conf(node)?.has_duplicate_id(name) {
+        drop(remove_directly(run, name)?);
         return Ok(
             "removed from corosync.conf directly, because another node has the same node ID".to_owned()
         );
@@ -29,4 +25,19 @@ pub fn remove(run: &mut Run<'_>, name: &str) -> anyhow::Result<String> {
     let output = node.run(&Cmd::new("pvecm", ["delnode", name], run.deadline.remaining(node)))?;
     // The tool prints "Could not kill node (error = CS_ERR_NOT_EXIST)" for every node that is offline.
     Ok(output.tail().replace('\n', " | "))
+}
+
+/// Writes the node list without the node, and returns the Proxmox VE lock on the file. Releasing the lock needs quorum,
+/// so a caller that may lose quorum through this change must restore it first.
+pub fn remove_directly<'a>(run: &mut Run<'a>, name: &str) -> anyhow::Result<ClusterLock<'a>> {
+    let lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
+    let mut conf = read_shared_conf(run.node)?;
+    let existing_problems = conf.problems();
+    conf.remove_node(name);
+    super::reload::write_next_version(run.node, conf, &existing_problems)?;
+    Ok(lock)
+}
+
+fn read_shared_conf(node: &Node) -> anyhow::Result<CorosyncConf> {
+    observe::shared_conf(node)?.context("this node is not in a cluster")
 }

@@ -59,6 +59,7 @@ pub fn first_batch_fails(ctx: &ScenarioContext<'_>) -> Result<()> {
     ctx.sh(nodes[0], "touch /etc/pve/writable && rm /etc/pve/writable")?;
     let output = ctx.sh(nodes[0], "grep -c 'name: pve' /etc/pve/corosync.conf; ls /etc/pve/nodes")?;
     ensure_eq("node count and node directories", &"1\npve1\n", &output.as_str())?;
+    ctx.sh(nodes[0], "test ! -e /etc/pve/priv/lock/file-corosync_conf")?;
     for node in &nodes[1..] {
         ctx.sh(*node, "chmod 0755 /usr/sbin/corosync")?;
     }
