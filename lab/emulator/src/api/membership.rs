@@ -53,10 +53,17 @@ fn write_config(host: &Host, conf: &mut CorosyncConf) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn with_config_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
-    if !corosync::has_quorum(host) {
+/// Fails without quorum, and while the cached mode of /etc/pve/local shows none (PVE/Cluster.pm, `check_cfs_quorum`).
+fn check_quorum(host: &Host) -> Result<(), ApiError> {
+    let link = std::fs::symlink_metadata(host.path("/etc/pve/local"));
+    if !corosync::has_quorum(host) || link.is_ok_and(|link| link.permissions().readonly()) {
         return Err(ApiError::die("cluster not ready - no quorum?\n"));
     }
+    Ok(())
+}
+
+fn with_config_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) -> Result<T, ApiError> {
+    check_quorum(host)?;
     // A single-node cluster does not take the cluster lock. Nothing competes for it, and the node could not release it
     // once a second node is in the node list (PVE/API2/ClusterConfig.pm, config_change_lock).
     let is_single_node = corosync::config(host).is_ok_and(|conf| conf.nodes().len() <= 1);
@@ -68,8 +75,8 @@ fn with_config_lock<T>(host: &Host, work: impl FnOnce() -> Result<T, ApiError>) 
 /// Admits a node: adds it to corosync.conf and returns the data that it needs to join.
 pub fn add(host: &Host, params: &Params) -> Result<Reply, ApiError> {
     schema::verify(&ADD_SCHEMA, params)?;
-    if host.exists(CLUSTER_CONF) && !corosync::has_quorum(host) {
-        return Err(ApiError::die("cluster not ready - no quorum?\n"));
+    if host.exists(CLUSTER_CONF) {
+        check_quorum(host)?;
     }
     with_config_lock(host, || add_locked(host, params))
 }
@@ -182,8 +189,8 @@ fn check_links(
 pub fn remove(host: &Host, name: &str) -> Result<Reply, ApiError> {
     // An address is rejected as an invalid node name, even though the search below would match it.
     schema::verify(&[required("node", Kind::NodeName)], &[("node".to_owned(), name.to_owned())].into())?;
-    if host.exists(CLUSTER_CONF) && !corosync::has_quorum(host) {
-        return Err(ApiError::die("cluster not ready - no quorum?\n"));
+    if host.exists(CLUSTER_CONF) {
+        check_quorum(host)?;
     }
     let unknown_node_error = |exit_code| {
         ApiError::errno(format!("Node/IP: {name} is not a known host of the cluster.\n"), exit_code)

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use fuser::{
-    Errno, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, Mode, OpenFlags,
-    Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen,
-    ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr, WriteFlags,
+    Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, Mode,
+    OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
+    ReplyOpen, ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr, WriteFlags,
 };
 
 use super::operations::{CfsFuse, Object, errno, object};
@@ -15,6 +15,12 @@ use super::virtual_files;
 
 /// Disables caching in the kernel, because other nodes change files too.
 const TTL: Duration = Duration::ZERO;
+
+/// Returns how long the kernel may cache an entry. Links are cached for a second, as with the real pmxcfs, because the tools
+/// read quorum from the mode of `local`.
+fn ttl(attr: &FileAttr) -> Duration {
+    if attr.kind == FileType::Symlink { Duration::from_secs(1) } else { TTL }
+}
 
 macro_rules! reply_with {
     ($reply:ident, $result:expr, $value:ident => $ok:expr) => {
@@ -27,7 +33,7 @@ macro_rules! reply_with {
 
 impl Filesystem for CfsFuse {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        reply_with!(reply, self.entry(parent, name), attr => reply.entry(&TTL, &attr, Generation(0)));
+        reply_with!(reply, self.entry(parent, name), attr => reply.entry(&ttl(&attr), &attr, Generation(0)));
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, _: u64) {
@@ -35,7 +41,7 @@ impl Filesystem for CfsFuse {
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        reply_with!(reply, self.attr(ino, &self.cfs.view()), attr => reply.attr(&TTL, &attr));
+        reply_with!(reply, self.attr(ino, &self.cfs.view()), attr => reply.attr(&ttl(&attr), &attr));
     }
 
     fn setattr(

@@ -6,6 +6,7 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use fuser::BackgroundSession;
 use nix::errno::Errno;
@@ -194,6 +195,22 @@ fn without_quorum_writes_are_refused_and_old_content_stays_readable() {
     assert_eq!(errno(fs::remove_file(pve.path("f"))), Errno::EACCES);
     let mut file = OpenOptions::new().append(true).open(pve.path("f")).unwrap();
     assert_eq!(errno(file.write_all(b"y")), Errno::EACCES);
+}
+
+#[test]
+#[ignore = "mounts a file system: cargo xtask test runs it as root"]
+fn the_local_link_stays_read_only_for_a_second_after_quorum_returns() {
+    let shared = tempfile::tempdir().unwrap();
+    let pve = MountedFs::member(shared.path());
+    let mode = || fs::symlink_metadata(pve.path("local")).unwrap().mode();
+    let start = Instant::now();
+    assert_eq!(mode(), 0o120_555);
+    pve.set_quorum(true);
+    while mode() != 0o120_755 {
+        assert!(start.elapsed() < Duration::from_secs(60), "the link stays read-only");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    assert!(start.elapsed() > Duration::from_millis(900));
 }
 
 #[test]

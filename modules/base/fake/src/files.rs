@@ -1,5 +1,5 @@
 //! The files of a fake node: a real directory tree in which a test can make the creation of a directory fail, and in
-//! which a cluster lock needs quorum.
+//! which cluster locks and the mode of /etc/pve/local depend on quorum.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -59,11 +59,21 @@ impl FileSystem for FakeFiles {
         self.1.remove_dir(path)
     }
 
+    fn symlink_metadata(&self, path: &str) -> io::Result<Metadata> {
+        let mut metadata = self.1.symlink_metadata(path)?;
+        if path == "/etc/pve/local" {
+            let machine = self.0.machine.lock().unwrap_or_else(PoisonError::into_inner);
+            if machine.clock < machine.looks_read_only_until {
+                metadata.mode = 0o555;
+            }
+        }
+        Ok(metadata)
+    }
+
     delegate! {
         open(path: &str, access: Access) -> io::Result<Box<dyn File>>;
         create_temp(directory: &str, prefix: &str, mode: u32) -> io::Result<(String, Box<dyn File>)>;
         metadata(path: &str) -> io::Result<Metadata>;
-        symlink_metadata(path: &str) -> io::Result<Metadata>;
         read_dir(path: &str) -> io::Result<Vec<String>>;
         read_link(path: &str) -> io::Result<PathBuf>;
         canonicalize(path: &str) -> io::Result<String>;

@@ -61,6 +61,8 @@ pub struct Machine {
     pub calls: Vec<String>,
     /// The expected votes set with `pvecm expected`, which override the configured votes.
     pub expected_votes: Option<u32>,
+    /// The time on `clock` until which the kernel's cache still shows /etc/pve/local as read-only after quorum has returned.
+    pub looks_read_only_until: Duration,
     /// The path of this program's executable on the node, if operations should run detached from their caller.
     pub own_program: Option<String>,
     /// The other members on which corosync-qdevice is running.
@@ -146,6 +148,7 @@ impl Machine {
             booted: SystemTime::UNIX_EPOCH + Duration::from_secs(1_795_359_600),
             calls: Vec::new(),
             expected_votes: None,
+            looks_read_only_until: Duration::ZERO,
             is_terminating: false,
             is_termination_acknowledged: false,
             own_program: None,

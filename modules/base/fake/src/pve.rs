@@ -2,6 +2,7 @@
 //! the real programs and, like them, exit with status 0 regardless of the outcome.
 
 use std::fs;
+use std::time::Duration;
 
 use formats::corosync_conf::{ConfNode, CorosyncConf, LinkAddress, NewCluster};
 use host::{Cmd, Output, PromptAction, PromptResponder, RunError};
@@ -23,6 +24,7 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Result<Output, Run
         ("pvecm", ["delnode", name]) => delnode(machine, name),
         ("pvecm", ["expected", "1"]) => {
             machine.expected_votes = Some(1);
+            machine.looks_read_only_until = machine.clock + Duration::from_secs(1);
             String::new()
         }
         ("pvesh", ["create", path, options @ ..]) => admit(machine, path, options)?,
@@ -202,6 +204,9 @@ fn share_root_keys(machine: &mut Machine, name: &str) {
 fn delnode(machine: &mut Machine, name: &str) -> String {
     let is_quorate = |machine: &Machine| machine.quorum().is_some_and(|quorum| quorum.quorate);
     let lock = machine.path("/etc/pve/priv/lock/file-corosync_conf");
+    if machine.clock < machine.looks_read_only_until {
+        return "cluster not ready - no quorum?\n".to_owned();
+    }
     if lock.exists() {
         return "cfs-lock 'file-corosync_conf' error: got lock request timeout\n".to_owned();
     }

@@ -170,7 +170,8 @@ fn poll_corosync(node: &Node) -> anyhow::Result<Progress<Quorum>> {
     })
 }
 
-/// Waits until /etc/pve is writable. Just after pmxcfs starts, it reports quorum some time before it accepts writes.
+/// Waits until /etc/pve is writable, also for the Proxmox VE tools. Just after pmxcfs starts, it reports quorum some time
+/// before it accepts writes.
 pub fn wait_until_writable(node: &Node, deadline: Deadline) -> anyhow::Result<()> {
     const PROBE: &str = "/etc/pve/priv/lock/sddc-pve-probe";
     deadline.wait(node, "/etc/pve to be writable", PMXCFS_POLL_INTERVAL, || {
@@ -187,7 +188,7 @@ pub fn wait_until_writable(node: &Node, deadline: Deadline) -> anyhow::Result<()
         match created {
             Ok(()) => {
                 let _ = node.files().remove_dir(PROBE);
-                Ok(Progress::Done(()))
+                Ok(poll_local_link(node))
             }
             // Quorum may return, so keep waiting for it. A pmxcfs that rejects all changes with EIO does not recover on
             // its own.
@@ -195,6 +196,16 @@ pub fn wait_until_writable(node: &Node, deadline: Deadline) -> anyhow::Result<()
             Err(error) => Ok(Progress::Pending(format!("{error:#}"))),
         }
     })
+}
+
+/// The Proxmox VE tools read quorum from the mode of this link (PVE/Cluster.pm, `check_cfs_quorum`). The kernel caches the
+/// mode for a second, so they can still refuse after quorum has returned.
+fn poll_local_link(node: &Node) -> Progress<()> {
+    match node.files().symlink_metadata("/etc/pve/local") {
+        Ok(link) if link.mode & 0o200 != 0 => Progress::Done(()),
+        Ok(_) => Progress::Pending("the Proxmox VE tools do not see quorum yet".to_owned()),
+        Err(error) => Progress::Pending(format!("cannot read \"/etc/pve/local\": {error}")),
+    }
 }
 
 fn is_eio(error: &anyhow::Error) -> bool {
@@ -306,6 +317,17 @@ mod tests {
         let result = wait_until_quorate(&node, "oracle", &[], Deadline::after(&node, Duration::from_secs(5)));
         assert!(result.unwrap_err().to_string().contains("corosync does not respond"));
         assert_eq!(fake.calls(), ["corosync-quorumtool -s"]);
+    }
+
+    #[test]
+    fn pmxcfs_is_writable_only_once_the_proxmox_ve_tools_see_quorum() {
+        let fake = Fake::standalone("pve1", "10.88.0.11");
+        let node = fake.node();
+        fake.machine().looks_read_only_until = Duration::from_secs(9);
+        let wait = || wait_until_writable(&node, Deadline::after(&node, Duration::from_secs(5)));
+        let error = wait().unwrap_err().to_string();
+        assert!(error.contains("the Proxmox VE tools do not see quorum yet"), "{error}");
+        wait().unwrap();
     }
 
     #[test]
