@@ -22,8 +22,8 @@ pub(super) fn run(machine: &mut Machine, cmd: &Cmd) -> Option<Result<Output, Run
         ("pvecm", ["add", _, options @ ..]) => add(machine, options, cmd.input()),
         ("pvecm", ["updatecerts", options @ ..]) => updatecerts(machine, options.contains(&"--force")),
         ("pvecm", ["delnode", name]) => delnode(machine, name),
-        ("pvecm", ["expected", "1"]) => {
-            machine.expected_votes = Some(1);
+        ("pvecm", ["expected", votes]) => {
+            machine.expected_votes = Some(votes.parse().ok()?);
             machine.looks_read_only_until = machine.clock + Duration::from_secs(1);
             String::new()
         }

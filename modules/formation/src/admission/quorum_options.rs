@@ -7,7 +7,7 @@ use operation::cluster_lock::{COROSYNC_CONF_LOCK, ClusterLock};
 use operation::{Journal, Operation, Run};
 
 use super::RELOAD_TIMEOUT;
-use crate::conf_change::reload;
+use crate::conf_change::{expected_votes, reload};
 
 /// Journal mark that holds the removed lines.
 const REMOVED_LINES_MARK: &str = "outgrown";
@@ -25,7 +25,7 @@ pub(super) fn remove(run: &mut Run<'_>, keys: &[&str]) -> anyhow::Result<Vec<Str
 }
 
 /// Restores the options that this node's last admission removed, provided that the cluster is small enough for them
-/// again.
+/// again, and that its quorum does not depend on lowered expected votes.
 pub(crate) fn restore(run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
     let last_admission =
         Journal::all(run.node)?.into_iter().rev().find(|journal| journal.kind == super::Request::KIND);
@@ -37,6 +37,9 @@ pub(crate) fn restore(run: &mut Run<'_>) -> anyhow::Result<Option<String>> {
     let lines: Vec<String> = lines.lines().map(str::to_owned).collect();
     let lock = ClusterLock::acquire_for(run, COROSYNC_CONF_LOCK, run.deadline)?;
     let mut conf = observe::shared_conf(run.node)?.context("this node is not in a cluster")?;
+    if expected_votes::needed_after(run.node, &conf)?.is_some() {
+        return Ok(None);
+    }
     let previous_options = conf.quorum_options();
     conf.restore_quorum_options(&lines);
     let options = conf.quorum_options();

@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 use formats::corosync_conf::ConfNode;
 use formats::corosync_conf::CorosyncConf;
 use formats::pmxcfs::certificate_path;
-use host::{Cmd, Node, Progress};
+use host::{Node, Progress};
 use observe::membership_state::MembershipState;
 use operation::audit::Entry;
 use operation::cluster_lock::{ClusterLock, NODELIST_LOCK};
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tools::quorumtool;
 
 use crate::admission;
-use crate::conf_change::{conf_guard, delist, reload};
+use crate::conf_change::{conf_guard, delist, expected_votes, reload};
 
 /// A request to withdraw the admission of a node.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -112,9 +112,10 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
         return Ok(Method::Direct);
     }
     // The check above has established that all other pending nodes are stopped.
+    let is_first_batch = membership.online.len() == 1 && membership.offline_members().is_empty();
     let commands = format!("\"pvecm expected 1\" and \"pvecm delnode {name}\"");
     ensure!(
-        is_only_member(&membership),
+        is_first_batch,
         "the cluster has no quorum: bring the other members online\n  only if you are sure that they are powered \
          off, run {commands} on this node"
     );
@@ -128,15 +129,6 @@ pub fn decide(node: &Node, request: &Request) -> anyhow::Result<Method> {
         "the cluster has had no quorum since {name:?} was admitted as its second node, and {uncertainty}: make sure that \
          there is no other member, stop corosync on the new node (systemctl stop corosync), then run {commands} here"
     )
-}
-
-/// Whether no other node in the node list has ever been online.
-fn is_only_member(membership: &MembershipState) -> bool {
-    membership.online.len() == 1 && membership.offline_members().is_empty()
-}
-
-fn query_membership(node: &Node) -> anyhow::Result<MembershipState> {
-    MembershipState::query(node, &observe::shared_conf(node)?.context("this node is not in a cluster")?)
 }
 
 /// Whether this node's journal shows that it was the only member when it admitted the node `name`.
@@ -179,36 +171,6 @@ fn remove_leftovers(run: &mut Run<'_>, name: &str) -> anyhow::Result<()> {
     })
 }
 
-/// Restores quorum on the only running node by lowering the expected votes to one.
-fn lower_expected_votes(run: &Run<'_>, request: &Request) -> anyhow::Result<((), String)> {
-    let output = run.node.run(&Cmd::new("pvecm", ["expected", "1"], Duration::from_secs(30)))?;
-    observe::wait_until_quorate(run.node, &request.cluster_name, &[], run.deadline)
-        .with_context(|| format!("\"pvecm expected 1\" did not restore quorum: {}", output.tail()))?;
-    observe::wait_until_writable(run.node, run.deadline)?;
-    Ok(((), "this node is quorate on its own".to_owned()))
-}
-
-/// Runs `pvecm delnode`, and verifies that the node has left the node list.
-fn delete_node(run: &mut Run<'_>, name: &str) -> anyhow::Result<((), String)> {
-    let message = delist::remove(run, name)?;
-    let condition = format!("{name:?} to disappear from corosync.conf");
-    run.deadline
-        .within(run.node, Duration::from_secs(15))
-        .wait(run.node, &condition, Duration::from_millis(100), || {
-            Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(name)) {
-                None => Progress::Done(()),
-                Some(_) => Progress::Pending("the node is still in the node list".to_owned()),
-            })
-        })
-        .with_context(|| format!("pvecm delnode did not remove the node: {message}"))?;
-    wait_until_loaded(run)?;
-    Ok(((), message))
-}
-
-fn wait_until_loaded(run: &Run<'_>) -> anyhow::Result<u64> {
-    reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))
-}
-
 /// The result of a withdrawal.
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub struct Withdrawal {
@@ -238,7 +200,10 @@ impl Operation for Request {
             return Ok(Withdrawal::default());
         }
         if method == Method::LowerExpectedVotes {
-            run.step("expect one vote", |run| lower_expected_votes(run, &self))?;
+            run.step("expect one vote", |run| {
+                expected_votes::lower(run.node, &self.cluster_name, 1, run.deadline)?;
+                Ok(((), "this node is quorate on its own".to_owned()))
+            })?;
         }
         let deadline = run.deadline.within(run.node, Duration::from_secs(30));
         let lock = ClusterLock::acquire_for(run, NODELIST_LOCK, deadline)?;
@@ -249,22 +214,21 @@ impl Operation for Request {
             }
             return Ok(Withdrawal::default());
         }
-        let step = format!("remove {name} from the cluster");
-        let membership = query_membership(run.node)?;
-        if is_only_member(&membership) && membership.nodes.len() > 2 {
-            // corosync recalculates the expected votes from the new node list, which has further stopped nodes, so this
-            // member loses quorum. `pvecm delnode` could not release its lock, which would block the next withdrawal.
-            let _conf_lock = run.step(&step, |run| {
-                let conf_lock = delist::remove_directly(run, &name)?;
-                wait_until_loaded(run)?;
-                Ok((conf_lock, "removed from corosync.conf".to_owned()))
-            })?;
-            if !query_membership(run.node)?.is_quorate {
-                run.step("expect one vote once more", |run| lower_expected_votes(run, &self))?;
-            }
-        } else {
-            run.step(&step, |run| delete_node(run, &name))?;
-        }
+        run.step(&format!("remove {name} from the cluster"), |run| {
+            let message = delist::remove(run, &name)?;
+            let condition = format!("{name:?} to disappear from corosync.conf");
+            run.deadline
+                .within(run.node, Duration::from_secs(15))
+                .wait(run.node, &condition, Duration::from_millis(100), || {
+                    Ok(match observe::shared_conf(run.node)?.and_then(|conf| conf.node(&name)) {
+                        None => Progress::Done(()),
+                        Some(_) => Progress::Pending("the node is still in the node list".to_owned()),
+                    })
+                })
+                .with_context(|| format!("pvecm delnode did not remove the node: {message}"))?;
+            reload::wait_until_loaded(run.node, run.deadline.within(run.node, Duration::from_secs(30)))?;
+            Ok(((), message))
+        })?;
         remove_leftovers(run, &name)?;
         drop(lock);
         Ok(Withdrawal { removed: vec![name.to_owned()] })

@@ -2,4 +2,5 @@
 
 pub mod conf_guard;
 pub mod delist;
+pub mod expected_votes;
 pub mod reload;

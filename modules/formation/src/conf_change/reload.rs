@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use formats::corosync_conf::{ConfNode, CorosyncConf, SHARED_CONF};
+use formats::facts::Quorum;
 use formats::pmxcfs::certificate_path;
 use host::{Cmd, Deadline, FileMode, Node, Progress};
 use observe::membership_state::MembershipState;
@@ -66,6 +67,29 @@ pub fn wait_until_loaded_for(
     joining_nodes: &[String],
     deadline: Deadline,
 ) -> anyhow::Result<u64> {
+    wait_for_members(node, deadline, |conf, quorum| {
+        let is_member = |conf_node: &&ConfNode| {
+            quorum.members.contains(&conf_node.nodeid) || node.exists(&certificate_path(&conf_node.name))
+        };
+        let nodes = conf.nodes();
+        let is_first_batch =
+            quorum.members.len() == 1 && (nodes.len() == 2 || nodes.iter().filter(is_member).count() == 1);
+        Ok(is_first_batch
+            || (!joining_nodes.is_empty()
+                && MembershipState::query(node, conf)?.after_joining(joining_nodes).is_quorate))
+    })
+}
+
+/// Like [`wait_until_loaded`], but for the members of this node's partition, whether or not it has quorum.
+pub(super) fn wait_until_loaded_in_partition(node: &Node, deadline: Deadline) -> anyhow::Result<u64> {
+    wait_for_members(node, deadline, |_, _| Ok(true))
+}
+
+fn wait_for_members(
+    node: &Node,
+    deadline: Deadline,
+    may_lack_quorum: impl Fn(&CorosyncConf, &Quorum) -> anyhow::Result<bool>,
+) -> anyhow::Result<u64> {
     let last_request = Cell::new(node.monotonic());
     deadline.wait(
         node,
@@ -75,20 +99,7 @@ pub fn wait_until_loaded_for(
             let conf = observe::shared_conf(node)?.context("this node is not in a cluster")?;
             let version = conf.config_version().context("corosync.conf has no config_version")?;
             let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
-            let is_member = |conf_node: &ConfNode| {
-                quorum.members.contains(&conf_node.nodeid) || node.exists(&certificate_path(&conf_node.name))
-            };
-            let is_first_batch = quorum.members.len() == 1
-                && (conf.nodes().len() == 2
-                    || conf.nodes().iter().filter(|conf_node| is_member(conf_node)).count() == 1);
-            let joiners_restore_quorum = || {
-                anyhow::Ok(
-                    !joining_nodes.is_empty()
-                        && MembershipState::query(node, &conf)?.after_joining(joining_nodes).is_quorate,
-                )
-            };
-            if !quorum.quorate && !is_first_batch && (quorum.members.is_empty() || !joiners_restore_quorum()?)
-            {
+            if !quorum.quorate && (quorum.members.is_empty() || !may_lack_quorum(&conf, &quorum)?) {
                 return Ok(Progress::Pending("there is no quorum".to_owned()));
             }
             let versions = cmapctl::loaded(node, TOOL_TIMEOUT)?.config_versions;

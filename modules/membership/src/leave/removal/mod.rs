@@ -213,7 +213,7 @@ fn wait_until_deleted(run: &Run<'_>, name: &str) -> anyhow::Result<()> {
             return Ok(Progress::Pending("corosync does not have the new file yet".to_owned()));
         }
         let quorum = quorumtool::query(node, TOOL_TIMEOUT)?.unwrap_or_default().quorum;
-        Ok(if quorum.quorate && quorum.expected_votes == conf.expected_votes() {
+        Ok(if quorum.quorate && quorum.expected_votes <= conf.expected_votes() {
             Progress::Done(())
         } else {
             Progress::Pending(format!(

@@ -209,6 +209,7 @@ fn inspect_all(
 ) -> anyhow::Result<Inspection> {
     let (mut inspection, mut nodes_with_osds, mut has_permanent_finding) =
         (Inspection::default(), Vec::new(), false);
+    let mut cleanups = Vec::new();
     for requested in &args.nodes {
         let request = removal::Request {
             moving_guests: moving_guests.to_vec(),
@@ -224,7 +225,9 @@ fn inspect_all(
         if facts.is_pending || has_removed_itself {
             let request = withdrawal_request(args, own_name, requested);
             withdrawal::decide(node, &request)?;
-            inspection.steps.push(Step::Withdraw(request));
+            // The files of a node that is no longer listed come last, because there may be no quorum until then.
+            let steps = if facts.is_pending { &mut inspection.steps } else { &mut cleanups };
+            steps.push(Step::Withdraw(request));
             inspection.removed.extend(facts.is_pending.then(|| requested.name.clone()));
             continue;
         }
@@ -259,6 +262,7 @@ fn inspect_all(
         inspection.diffs.extend(facts.is_in_ha_state.then(|| ha_state_diff(&requested.name)));
         inspection.steps.push(Step::Remove(request));
     }
+    inspection.steps.append(&mut cleanups);
     // An unfinished admission is always withdrawn, because the cluster may have no quorum until then.
     if !inspection.removed.is_empty() && !args.only_pending {
         // The nodes leave one at a time, so only the first one never needs a new corosync.conf.

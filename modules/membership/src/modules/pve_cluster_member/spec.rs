@@ -250,6 +250,8 @@ pub static SPEC: Spec = Spec {
         "Removing the second node from a cluster without quorum requires C(pvecm expected 1). The module runs it \
          only with O(nodes[].proven_stopped=true), and only if a journal shows that it was the cluster's second \
          node. After a join through the API, run the commands from the join's error message instead.",
+        "corosync forgets lowered expected votes when the node list changes. If quorum still depends on them after a \
+         removal, the module lowers them to the same value again.",
     ],
     seealso: &[
         SeeAlso::Module("sddc.pve.pve_cluster_join", "Generates the key and consumes the join data."),

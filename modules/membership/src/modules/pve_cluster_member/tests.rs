@@ -173,16 +173,59 @@ fn the_lock_of_the_proxmox_ve_tools_is_respected() {
 #[test]
 fn two_nodes_can_be_admitted_to_a_single_node_cluster_and_withdrawn() {
     let fake = single_node_cluster();
-    let key = sample_key();
-    let result = admit_nodes(&fake, json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key)]));
-    assert_eq!(result["admitted"], json!(["pve2", "pve3"]), "{result:?}");
+    let call = admit_first_batch(&fake);
     let version = conf(&fake).config_version();
     assert_eq!(conf(&fake).nodes().len(), 3);
-    let nodes = ["pve2", "pve3"].map(|name| json!({"name": name, "proven_stopped": true}));
-    let args = json!({"cluster_name": "oracle", "state": "absent", "only_pending": true, "nodes": nodes});
-    let withdrawn = fields(run_module(run, &fake.node(), &invocation(&MODULE, args)));
+    let withdrawn = fields(run_module(run, &fake.node(), &call));
     assert_eq!(withdrawn["removed"], json!(["pve2", "pve3"]), "{withdrawn:?}");
     assert!(conf(&fake).nodes().len() == 1 && conf(&fake).config_version() > version);
+}
+
+/// Admits two nodes to a single-node cluster, and returns the call that withdraws them.
+fn admit_first_batch(fake: &Fake) -> ansible_module::Invocation {
+    let key = sample_key();
+    let result = admit_nodes(fake, json!([node_args("pve2", 12, &key), node_args("pve3", 13, &key)]));
+    assert_eq!(result["admitted"], json!(["pve2", "pve3"]), "{result:?}");
+    let nodes = ["pve2", "pve3"].map(|name| json!({"name": name, "proven_stopped": true}));
+    invocation(
+        &MODULE,
+        json!({"cluster_name": "oracle", "state": "absent", "only_pending": true, "nodes": nodes}),
+    )
+}
+
+#[test]
+fn a_rerun_finishes_the_withdrawal_of_the_first_batch_after_a_kill_at_any_command() {
+    for number in 1.. {
+        let fake = single_node_cluster();
+        let call = admit_first_batch(&fake);
+        let has_completed = killed_at(&fake, number, |node| run_module(run, node, &call)).is_some();
+        let rerun = fields(run_module(run, &fake.node(), &call));
+        let list = |path| fake.node().list(path).unwrap();
+        assert_eq!(conf(&fake).nodes().len(), 1, "killed at command {number}: {rerun:?}");
+        assert_eq!(list("/etc/pve/nodes"), ["pve1"], "killed at command {number}: {rerun:?}");
+        assert_eq!(list("/etc/pve/priv/lock"), [""; 0], "killed at command {number}");
+        if has_completed {
+            assert!(number > 3, "only {number} commands were killed");
+            break;
+        }
+    }
+}
+
+#[test]
+fn two_node_is_restored_only_after_the_last_withdrawal_of_the_first_batch() {
+    let text = golden::file_in("05-single-node/files/corosync-conf-pve");
+    let text = text.replace("quorum {\n", "quorum {\n  two_node: 1\n");
+    let fake = Fake::member("pve1", "10.88.0.11", &CorosyncConf::parse(&text).unwrap().render());
+    let before = conf(&fake).quorum_options();
+    let call = admit_first_batch(&fake);
+    fake.on(|machine, _| {
+        let conf_text = machine.read("/etc/pve/corosync.conf");
+        assert!(!(conf_text.contains("pve3") && conf_text.contains("two_node")), "{conf_text}");
+        None
+    });
+    let result = fields(run_module(run, &fake.node(), &call));
+    assert_eq!(result["removed"], json!(["pve2", "pve3"]), "{result:?}");
+    assert_eq!(conf(&fake).quorum_options(), before);
 }
 
 #[test]

@@ -73,6 +73,46 @@ fn the_first_run_removes_everything_and_the_second_changes_nothing() {
     assert_unchanged(&fake, &after);
 }
 
+/// Returns pve1 of a three-node cluster, on which the administrator has run `pvecm expected 1`.
+fn member_with_lowered_votes() -> Fake {
+    let fake = member();
+    let mut machine = fake.machine();
+    (machine.online, machine.expected_votes) = (Some([].into()), Some(1));
+    drop(machine);
+    fake
+}
+
+fn stopped_nodes(names: &[&str]) -> Value {
+    let nodes: Vec<Value> = names.iter().map(|name| json!({"name": name, "proven_stopped": true})).collect();
+    json!({"cluster_name": "oracle", "state": "absent", "nodes": nodes})
+}
+
+fn assert_writable_without_locks(fake: &Fake) {
+    let node = fake.node();
+    observe::wait_until_writable(&node, Deadline::after(&node, Duration::from_secs(5))).unwrap();
+    assert_eq!(node.list("/etc/pve/priv/lock").unwrap(), [""; 0]);
+}
+
+#[test]
+fn lowered_expected_votes_outlast_a_removal_after_which_quorum_still_depends_on_them() {
+    for names in [&["pve3"][..], &["pve3", "pve2"]] {
+        let fake = member_with_lowered_votes();
+        let result = call(&fake, stopped_nodes(names));
+        assert_eq!(result["removed"], json!(names), "{result:?}");
+        assert!(!fake.path("/etc/pve/nodes/pve3").exists());
+        assert_writable_without_locks(&fake);
+    }
+}
+
+#[test]
+fn lowered_expected_votes_outlast_a_withdrawal_while_a_member_is_offline() {
+    let fake = member_with_lowered_votes();
+    std::fs::remove_file(fake.path("/etc/pve/nodes/pve3/pve-ssl.pem")).unwrap();
+    let result = call(&fake, stopped_nodes(&["pve3"]));
+    assert_eq!(result["removed"], json!(["pve3"]), "{result:?}");
+    assert_writable_without_locks(&fake);
+}
+
 #[test]
 fn only_the_ten_newest_backup_copies_are_kept() {
     let fake = member();
