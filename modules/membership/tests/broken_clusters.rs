@@ -278,6 +278,25 @@ fn half_separated_node_of_a_pair_is_not_sent_to_a_playbook_that_needs_quorum() {
 }
 
 #[test]
+fn separated_nodes_leave_together_while_quorum_depends_on_lowered_votes() {
+    let first = member("pve1", &three_nodes(), &NAMES);
+    let [second, third] = ["pve2", "pve3"].map(|name| half_separated(name, &three_nodes()));
+    for fake in [&second, &third] {
+        fake.machine().stop("corosync.service");
+    }
+    second.write("/etc/pve/.vmlist", json!({"ids": {}}).to_string());
+    first.machine().online = Some([].into());
+    first.machine().expected_votes = Some(1);
+    let both = |command: &str| ["pve2", "pve3"].map(|name| format!("{name} [half-member] run {command}"));
+    assert_eq!(
+        advice(&[&first, &second, &third]),
+        both("sddc.pve.remove -e pve_remove=pve2,pve3 -e pve_leave_guests=103")
+    );
+    third.write("/etc/pve/.vmlist", json!({"ids": {}}).to_string());
+    assert_eq!(advice(&[&first, &second, &third]), both("sddc.pve.rejoin -e pve_rejoin=pve2,pve3"));
+}
+
+#[test]
 fn newer_configuration_that_all_members_use_is_copied_to_pmxcfs() {
     let members = NAMES.map(|name| {
         let fake = member(name, &three_nodes(), &NAMES);

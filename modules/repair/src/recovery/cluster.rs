@@ -48,6 +48,11 @@ impl<'a> Cluster<'a> {
         self.has_quorum() && is_forced(self.reference, &left.collect::<Vec<_>>())
     }
 
+    /// Returns whether quorum depends on lowered expected votes, even if the missing nodes have left.
+    pub(super) fn needs_lowered_votes(&self) -> bool {
+        is_forced(self.reference, &[])
+    }
+
     pub(super) fn has_quorum(&self) -> bool {
         is_quorate(self.reference)
     }

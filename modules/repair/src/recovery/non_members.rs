@@ -286,12 +286,10 @@ fn advise_leaving(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFact
         problem.hint = format!("follow the remedy for {} first", other.name);
         return;
     }
-    let members =
-        cluster.members.iter().filter(|(member, _)| cluster.is_online(&member.node) && member.node != *name);
-    let taken_over = members.flat_map(|(member, _)| &member.guests).map(|guest| guest.vmid);
-    let taken_over = taken_over.filter(|vmid| facts.guests.iter().any(|guest| guest.vmid == *vmid));
-    let taken_over = taken_over.map(|vmid| vmid.to_string()).collect::<Vec<_>>().join(", ");
-    match guest_list(facts) {
+    let taken_over = taken_over_guests(cluster, facts);
+    let leaving = leaving_together(cluster, facts);
+    let names = leaving.iter().map(|other| other.node.as_str()).collect::<Vec<_>>().join(",");
+    match leaving.into_iter().filter_map(guest_list).reduce(|all, more| format!("{all},{more}")) {
         _ if !cluster.has_quorum() => QUORUM_FIRST.clone_into(&mut problem.hint),
         Some(_) if !taken_over.is_empty() => {
             problem.hint = format!(
@@ -308,7 +306,7 @@ fn advise_leaving(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFact
         None => {
             problem.hint =
                 "let it leave and join again, or use sddc.pve.remove if it should stay standalone".to_owned();
-            problem.run_playbook(format!("sddc.pve.rejoin -e pve_rejoin={name}"));
+            problem.run_playbook(format!("sddc.pve.rejoin -e pve_rejoin={names}"));
         }
         Some(guests) => {
             problem.hint =
@@ -316,9 +314,32 @@ fn advise_leaving(problem: &mut Problem, cluster: &Cluster<'_>, facts: &NodeFact
                  again with them"
                     .to_owned();
             problem
-                .run_playbook(format!("sddc.pve.remove -e pve_remove={name} -e pve_leave_guests={guests}"));
+                .run_playbook(format!("sddc.pve.remove -e pve_remove={names} -e pve_leave_guests={guests}"));
         }
     }
+}
+
+/// Returns the IDs of the node's guests that an online member has as well, separated by commas.
+fn taken_over_guests(cluster: &Cluster<'_>, facts: &NodeFacts) -> String {
+    let members = cluster.members.iter().map(|(member, _)| member);
+    let others = members.filter(|member| cluster.is_online(&member.node) && member.node != facts.node);
+    let ids = others.flat_map(|member| &member.guests).map(|guest| guest.vmid);
+    let shared = ids.filter(|vmid| facts.guests.iter().any(|guest| guest.vmid == *vmid));
+    shared.map(|vmid| vmid.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the nodes that must leave in the same run as this one, including itself. While quorum depends on lowered
+/// expected votes, a removal is refused unless it covers every missing node.
+fn leaving_together<'a>(cluster: &'a Cluster<'_>, facts: &'a NodeFacts) -> Vec<&'a NodeFacts> {
+    let is_separated = |other: &&NodeFacts| {
+        has_left(other)
+            && !(other.leftovers.is_empty() && other.guests.is_empty())
+            && taken_over_guests(cluster, other).is_empty()
+    };
+    let listed = cluster.conf.nodes.iter().filter_map(|conf_node| cluster.facts(&conf_node.name));
+    let separated: Vec<&NodeFacts> = listed.filter(is_separated).collect();
+    let is_among_them = separated.iter().any(|other| other.node == facts.node);
+    if cluster.needs_lowered_votes() && is_among_them { separated } else { vec![facts] }
 }
 
 /// Returns the IDs of the guests in the node's own /etc/pve, if it has any.
