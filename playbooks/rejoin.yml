@@ -20,8 +20,10 @@
   roles:
     - role: sddc.pve.leave
 
+# A preview does not remove the nodes, so site.yml would refuse the broken state that the removal repairs.
 - name: Join the nodes again
   ansible.builtin.import_playbook: site.yml
+  when: not ansible_check_mode or __pve_leave_plan.is_optional | default(true) or not __pve_leave_check.changed
   vars:
     __pve_is_repair: true
 
@@ -41,5 +43,6 @@
             - >-
               {{ __pve_leave_plan.turns | map(attribute='name') | join(', ')
               ~ " would join again after the removal, and get the cluster's /etc/pve and /etc/corosync"
+              ~ ('' if __pve_leave_plan.is_optional or not __pve_leave_check.changed else ' (the join cannot be checked before that)')
               if ansible_check_mode and __pve_leave_plan.turns | default([]) else '' }}
       run_once: true

@@ -1,18 +1,6 @@
 ---
-- name: Renew the locks
-  ansible.builtin.import_tasks: lock.yml
-
-- name: Separate the node over its own connection
-  sddc.pve.pve_cluster_reset:
-    confirm: "{{ cluster_name }}"
-    scope: leaving
-    guests: "{{ pve_leave_guests }}"
-    moving_guests: "{{ __pve_leave_plan.moving }}"
-    ignore: "{{ __pve_leave_plan.separation_ignores }}"
-    timeout: "{{ pve_leave_timeout }}"
-  register: __pve_left
-  when: inventory_hostname == __pve_removal.host
-  any_errors_fatal: true
+- name: Separate the node
+  ansible.builtin.import_tasks: separate.yml
 
 # A node that keeps its Ceph daemons would also switch off the exporter of the cluster's Ceph.
 - name: Stop writing the cluster's metrics on the node
@@ -29,6 +17,7 @@
     audit: "{{ pve_audit }}"
     state: absent
     nodes: ["{{ __pve_removal.node | combine({'proven_stopped': __pve_separation.node is defined}) }}"]
+    stopped_nodes: "{{ __pve_leave_plan.separated_first }}"
     guests: "{{ pve_leave_guests }}"
     ignore: "{{ __pve_leave_plan.removal_ignores }}"
     member_keys: "{{ __pve_leave_plan.member_keys }}"

@@ -24,6 +24,14 @@
             tasks_from: pause
           when: __pve_leave_plan.device is string
 
+        - name: Separate the nodes that could otherwise form a second cluster
+          ansible.builtin.include_tasks: separate.yml
+          loop: "{{ __pve_leave_plan.turns | selectattr('name', 'in', __pve_leave_plan.separated_first) | list }}"
+          loop_control:
+            loop_var: __pve_removal
+            label: "{{ __pve_removal.name }}"
+          when: not ansible_check_mode
+
         - name: Remove one node at a time
           ansible.builtin.include_tasks: node.yml
           loop: "{{ __pve_leave_plan.turns }}"

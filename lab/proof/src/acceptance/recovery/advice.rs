@@ -24,6 +24,11 @@ pub(crate) const SCENARIOS: &[Scenario] = &[
         description: "following the advice of recover.yml reconnects members whose only link has failed or was edited",
         run: links,
     },
+    Scenario {
+        name: "advice-separated",
+        description: "following the advice of recover.yml brings back three of four members that were separated by hand",
+        run: separated,
+    },
 ];
 
 const APPLY: &str = "sddc.pve.recover -e pve_recover=apply";
@@ -144,6 +149,29 @@ fn corosync_only(cluster: &Advised<'_, '_>, nodes: &[Node]) -> Result<()> {
         ("not in the cluster: pve4", "sddc.pve.site"),
     ];
     cluster.follow("voter", &steps, &[nodes[0], nodes[1], Node::first(4)[3]], 2)
+}
+
+/// The remaining member and any one of the separated nodes have no majority, so all must be separated before the first is removed.
+fn separated(ctx: &ScenarioContext<'_>) -> Result<()> {
+    let nodes = ctx.formed(4)?;
+    let cluster = Advised { ctx, inventory: ctx.project.lab_inventory() };
+    for node in &nodes[1..] {
+        ctx.sh(*node, &format!("systemctl stop corosync; rm /etc/corosync/corosync.conf; {SEPARATE_HALF}"))?;
+    }
+    await_members(ctx, nodes[0], 1)?;
+    ctx.wait_until(nodes[0], "pvecm expected 1 && stat -c %a /etc/pve/corosync.conf | grep -x 640")?;
+
+    let version = ctx.config_version(nodes[0])?;
+    let args = ["-e", "pve_rejoin=pve2,pve3,pve4", "--check", "--diff"];
+    let preview = ctx.play("rejoin.yml", "preview").args(args).succeed()?.output;
+    for expected in ["lowered to 1 again", "pve2, pve3, pve4 would join again", "the join cannot be checked"]
+    {
+        ensure!(preview.contains(expected), "the preview lacks {expected:?}");
+    }
+    ensure_eq("config_version", &version, &ctx.config_version(nodes[0])?)?;
+    let step = ("pve2 [half-member]", "sddc.pve.rejoin -e pve_rejoin=pve2,pve3,pve4");
+    cluster.follow("separated", &[step], &nodes, 2)?;
+    ctx.lab.down(false)
 }
 
 fn links(ctx: &ScenarioContext<'_>) -> Result<()> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ansible_module::{Diff, Failure, ModuleResult, Outcome};
 use formation::admission::withdrawal;
+use formation::conf_change::expected_votes;
 use formats::corosync_conf::CorosyncConf;
 use formats::finding::Finding;
 use formats::inventory::is_node_name;
@@ -83,6 +84,7 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult
         return Err(session.refusal(&context, &texts).returning(Output { refusals, ..Output::default() }));
     }
 
+    let lowered_votes = lowered_votes_diff(node, &before, &removed)?;
     let has_work = !steps.is_empty();
     let mut backup_paths = Vec::new();
     if !check_mode {
@@ -113,7 +115,7 @@ pub(super) fn remove(node: &Node, check_mode: bool, args: &Args) -> ModuleResult
     if before != after {
         outcome = outcome.diff(super::conf_diff(before, after));
     }
-    outcome = diffs.into_iter().fold(outcome, Outcome::diff);
+    outcome = diffs.into_iter().chain(lowered_votes).fold(outcome, Outcome::diff);
     let removal = Some(Removal { removed, clean, copies: backup_paths, key_files, has_replicas });
     Ok(outcome.returning(Output { removal, config_version: Some(version), ..Output::default() }))
 }
@@ -319,6 +321,7 @@ fn verified_stopped_nodes(args: &Args) -> Vec<String> {
         .iter()
         .filter(|requested| requested.proven_stopped)
         .map(|requested| requested.name.clone())
+        .chain(args.stopped_nodes.iter().cloned())
         .collect()
 }
 
@@ -375,6 +378,17 @@ fn conf_without(before: &str, removed: &[String]) -> String {
         }
     }
     conf.render()
+}
+
+/// Announces that the expected votes are lowered again, if quorum still depends on that after the first removal.
+fn lowered_votes_diff(node: &Node, before: &str, removed: &[String]) -> anyhow::Result<Option<Diff>> {
+    let Some(first) = removed.first() else { return Ok(None) };
+    let mut conf = CorosyncConf::parse(before)?;
+    conf.remove_node(first);
+    Ok(expected_votes::needed_after(node, &conf)?.map(|votes| {
+        let text = format!("the expected votes are lowered to {votes} again, because corosync resets them\n");
+        Diff::text(SIDE_EFFECTS, "", text)
+    }))
 }
 
 /// The file itself changes every ten seconds, so its content is not shown.

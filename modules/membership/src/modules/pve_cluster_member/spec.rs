@@ -68,6 +68,10 @@ pub struct Args {
     /// O(state=absent).
     #[option(internal, default = [], max_items = limits::GUESTS)]
     pub moving_guests: Vec<u32>,
+    /// Names of other nodes for which O(nodes[].proven_stopped) holds, and which later tasks remove. Used with
+    /// O(state=absent).
+    #[option(internal, default = [], max_items = limits::NODES)]
+    pub stopped_nodes: Vec<String>,
     /// Fingerprints of root's SSH keys on the remaining members. O(state=absent) does not revoke them, even if a
     /// removed node has the same key.
     #[option(internal, default = [], not_secret)]

@@ -31,6 +31,8 @@ pub struct Plan {
     /// The nodes that leave, in order.
     #[serde(rename = "turns")]
     pub(super) departures: Vec<Departure>,
+    /// Nodes that are separated before the first node is removed.
+    separated_first: Vec<String>,
     /// Hosts that separate themselves.
     separated: Vec<String>,
     /// Hosts of the remaining quorate members. The first one removes the nodes.
@@ -159,6 +161,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
     let offline = cluster.offline();
     cleared_by_separation
         .extend((!offline.is_empty() && offline.iter().all(is_separated)).then_some("forced-quorum"));
+    let separated_first = separated_first(args, cluster, &departures)?;
     let configured_names = cluster.nodes.iter().map(|node| node.name.clone());
     let staying: Vec<_> = configured_names.filter(|name| !leaving_names.contains(name)).collect();
     let is_participating = |name: &&String| members.iter().any(|(node, _)| node.name == **name);
@@ -181,6 +184,7 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
         member_keys: remaining.flat_map(|facts| facts.root_keys.clone()).collect(),
         unreachable_members: staying.iter().filter(|name| !is_participating(name)).cloned().collect(),
         separated: departures.iter().filter_map(|entry| entry.host.clone()).collect(),
+        separated_first,
         departures,
         members: members.iter().map(|(node, _)| inventory_host(node)).collect(),
         staying,
@@ -201,6 +205,40 @@ pub(super) fn plan(args: &Args) -> anyhow::Result<Plan> {
             2 * args.timeout * (leaving_names.len() as u64 + u64::from(adds_device)),
         ),
     })
+}
+
+/// Returns the leaving nodes that are offline but reachable, if there are several and the online members have no majority.
+/// No node can then be removed until enough of them are known not to form a second cluster.
+fn separated_first(
+    args: &Args,
+    cluster: &ClusterConfig,
+    departures: &[Departure],
+) -> anyhow::Result<Vec<String>> {
+    let offline = cluster.offline();
+    let is_in_play =
+        |entry: &&Departure| entry.host.as_ref().is_some_and(|host| !args.excluded.contains(host));
+    let names = departures.iter().filter(is_in_play).map(|entry| entry.name.clone());
+    let names: Vec<String> = names.filter(|name| offline.contains(name)).collect();
+    if names.len() < 2 || has_online_majority(cluster) {
+        return Ok(Vec::new());
+    }
+    for node in args.nodes.iter().filter(|node| names.contains(&node.name)) {
+        ensure!(
+            !quorate_cluster_config(node, &args.cluster_name).is_some_and(|own| {
+                has_online_majority(own) && cluster.nodes.iter().all(|entry| own.node(&entry.name).is_some())
+            }),
+            "{} belongs to the majority of the cluster, and the members that would remain are cut off from it, so nothing \
+             was changed: run sddc.pve.recover",
+            node.name
+        );
+    }
+    Ok(names)
+}
+
+/// Whether the nodes that are not known to be offline have more than half of the nodes' votes.
+fn has_online_majority(cluster: &ClusterConfig) -> bool {
+    let online = cluster.nodes.iter().filter(|node| node.online != Some(false));
+    2 * online.map(|node| node.votes).sum::<u32>() > cluster.nodes.iter().map(|node| node.votes).sum()
 }
 
 /// A node that has left in maintenance mode keeps its watchdog for ten minutes, but has no quorum to lose.

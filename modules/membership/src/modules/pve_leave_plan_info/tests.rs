@@ -44,6 +44,35 @@ fn an_unreachable_node_clears_no_checks_of_the_separation_and_is_removed_from_ce
     assert_eq!((&both["foreseen"], &both["removal_ignores"]), (&json!(["replication"]), &json!([])));
 }
 
+/// Returns the nodes, of which pve1 sees only the first `online` ones, and pve2 and pve3 have been separated by hand.
+fn separated_by_hand(online: usize) -> Value {
+    let mut nodes = nodes();
+    for index in 0..4 {
+        nodes[0]["info"]["cluster"]["nodes"][index]["online"] = json!(index < online);
+    }
+    (1..3).for_each(|index| nodes[index]["info"]["state"] = "standalone".into());
+    nodes
+}
+
+#[test]
+fn reachable_offline_nodes_are_separated_first_only_if_the_others_have_no_majority() {
+    let first =
+        |online: usize, args: Value| call(&separated_by_hand(online), args)["separated_first"].clone();
+    assert_eq!(first(1, json!({"leave": ["pve9", "pve2", "pve3", "pve4"]})), json!(["pve2", "pve3"]));
+    assert_eq!(first(1, json!({"leave": ["pve2", "pve3"], "excluded": ["host3"]})), json!([]));
+    assert_eq!(first(2, json!({"leave": ["pve2", "pve3"]})), json!([]));
+    assert_eq!(first(4, json!({"leave": ["pve2", "pve3"]})), json!([]));
+}
+
+#[test]
+fn a_member_with_a_forced_quorum_does_not_dissolve_the_majority() {
+    let mut nodes = separated_by_hand(1);
+    nodes[2]["info"]["state"] = "member".into();
+    nodes[2]["info"]["cluster"]["nodes"][0]["online"] = json!(false);
+    let refused = call(&nodes, json!({"leave": ["pve2", "pve3"]}));
+    assert!(refused["msg"].as_str().unwrap().starts_with("pve3 belongs to the majority"), "{refused:?}");
+}
+
 #[test]
 fn an_unknown_name_does_not_prevent_other_nodes_from_leaving() {
     let plan = call(&nodes(), json!({"leave": ["pve3", "pve9"], "unknown": ["pve9"]}));

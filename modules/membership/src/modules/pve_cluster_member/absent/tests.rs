@@ -105,6 +105,18 @@ fn lowered_expected_votes_outlast_a_removal_after_which_quorum_still_depends_on_
 }
 
 #[test]
+fn the_diff_announces_lowered_expected_votes_only_if_quorum_depends_on_them() {
+    let is_announced = |fake: &Fake| {
+        let preview = with_check_mode(invocation(&MODULE, stopped_nodes(&["pve3"])), true);
+        let diffs = run_module(super::super::run, &fake.node(), &preview).unwrap().diff;
+        let mut texts = diffs.iter().filter_map(|diff| diff.after.as_ref()?.as_str());
+        texts.any(|text| text.contains("the expected votes are lowered to 1 again"))
+    };
+    assert!(is_announced(&member_with_lowered_votes()));
+    assert!(!is_announced(&member()));
+}
+
+#[test]
 fn lowered_expected_votes_outlast_a_withdrawal_while_a_member_is_offline() {
     let fake = member_with_lowered_votes();
     std::fs::remove_file(fake.path("/etc/pve/nodes/pve3/pve-ssl.pem")).unwrap();
