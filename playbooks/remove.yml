@@ -30,7 +30,8 @@
           modules: [sddc.pve.pve_failover, sddc.pve.pve_retire, sddc.pve.pve_cluster_member]
           changes: ["{{ ('add the quorum device' if ansible_check_mode else 'the quorum device was added') if __pve_leave_plan.adds_device else '' }}"]
           next: >-
-            {{ 'Remove ' ~ __pve_still_listed | join(', ') ~ ' from the inventory, or sddc.pve.site joins it again. Then run sddc.pve.site,
+            {{ 'Remove ' ~ __pve_still_listed | join(', ') ~ ' from the inventory, or sddc.pve.site joins '
+            ~ ('it' if __pve_still_listed | length == 1 else 'them') ~ ' again. Then run sddc.pve.site,
             which updates /etc/hosts and the firewall rules.' if __pve_still_listed else '' }}
       vars:
         __pve_still_listed: "{{ __pve_leave_plan.turns | map(attribute='name') | select('in', __pve_inventory.host_of) | list }}"
